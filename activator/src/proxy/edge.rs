@@ -142,6 +142,14 @@ pub(super) fn send_scheme(head: &mut impl RequestHead) {
     }
 }
 
+/// Replaces the hops in `X-Forwarded-For` with the client's address.
+#[inline(never)]
+pub(super) fn send_only_client(head: &mut impl RequestHead, session: &Session) {
+    if let Some(address) = peer_line(client::address(session, head)) {
+        head.set_header("x-forwarded-for", address.as_bytes());
+    }
+}
+
 fn scheme(head: &impl RequestHead) -> &'static str {
     if variables::is_https(head) { "https" } else { "http" }
 }

@@ -243,10 +243,13 @@ pub(super) fn finish(session: &mut Session, mut response: Response<Body>) -> Res
     if let Some(guarded) = &session.guarded {
         guarded.filter_response(response.headers_mut());
     }
-    // A route's headers are meant for the app's responses. Its `Cache-Control` must not make an error cacheable.
-    let is_proxy_error = response.status().is_server_error() && response.headers().contains_key(headers::REASON);
-    if !is_proxy_error && let Some(matched) = &session.matched {
-        matched.filter_response(response.status().as_u16(), response.headers_mut());
+    if let Some(matched) = &session.matched {
+        let status = response.status().as_u16();
+        if response.headers().contains_key(headers::REASON) {
+            matched.filter_own_response(status, response.headers_mut());
+        } else {
+            matched.filter_response(status, response.headers_mut());
+        }
     }
     if let Some(mut log) = session.log.take() {
         log.status = response.status().as_u16();

@@ -9,6 +9,7 @@ use super::guard::{self, Next, Sender};
 use super::{audience, directory, edge, loops, respond, wake_rules};
 use crate::Listener;
 use crate::revision::Revision;
+use crate::routing::filters::Matched;
 use crate::routing::ingress::PortTable;
 use crate::routing::rules::LiveRule;
 use crate::routing::table::Contents;
@@ -199,7 +200,10 @@ fn find_rule<'t>(
             let unverified = Unverified { port: port.clone(), rule: rule.clone(), prefix };
             Err(Stop::GuardWaits(Box::new(unverified)))
         }
-        Err(response) => Err(Stop::GuardResponded(response)),
+        Err(response) => {
+            session.matched = Matched::stopped(rule);
+            Err(Stop::GuardResponded(response))
+        }
     }
 }
 
@@ -213,6 +217,9 @@ fn apply_rule(
     found: Found<'_>,
 ) -> Result<Destination, Box<Refusal>> {
     let (rule, _prefix) = found;
+    if rule.spec().sends_only_client {
+        edge::send_only_client(head, session);
+    }
     let (matched, destination) = routing::by_rule(table, port, head, found)?;
     session.has_affinity = matched.rule.sticky.is_some();
     session.matched = Some(matched);

@@ -7,6 +7,7 @@ use super::context::{InboundRequest, Session};
 use super::route::{self, Outcome, Routed, Unverified};
 use super::route_probe::RouteProbe;
 use super::{admit_routed, auth, fast, forward, receive, small_body};
+use crate::routing::filters::Matched;
 use crate::{Activator, Listener};
 use futures::future::BoxFuture;
 use http::{Request, Response};
@@ -139,6 +140,9 @@ fn verify_fast(pending: Box<(Session, Box<Unverified>)>, request: FastRequest) -
 fn verify(mut session: Session, unverified: Box<Unverified>, mut request: Box<InboundRequest>) -> Deferred {
     Box::pin(async move {
         let verified = auth::verify(&mut session, &unverified, &mut request).await;
+        if verified.is_err() {
+            session.matched = Matched::stopped(&unverified.rule);
+        }
         let routed = verified.and_then(|()| route::resume(&mut session, &unverified, &mut request.parts));
         drop(unverified);
         match after_routing(session, routed, request) {

@@ -4,7 +4,7 @@ use super::rules::LiveRule;
 use super::table::Contents;
 use super::{matching, path, variables};
 use http::HeaderValue;
-use http::header::AUTHORIZATION;
+use http::header::{AUTHORIZATION, CACHE_CONTROL, EXPIRES};
 use http::uri::Scheme;
 use http_proxy::message::head::bare_host;
 use http_proxy::message::login;
@@ -31,6 +31,11 @@ impl Matched {
         let may_have_tag = table.has_sticky_service || rule.sticky.is_some();
         let with_session = if may_have_tag { rule.backend_with_session(table, head) } else { None };
         Matched { rule: rule.clone(), backend: with_session.or_else(|| rule.next_backend()).map(|index| index as u32) }
+    }
+
+    /// For a request that the rule's guards have stopped, if the rule's headers are for such a response too.
+    pub(crate) fn stopped(rule: &Arc<LiveRule>) -> Option<Matched> {
+        rule.spec().adds_to_own_responses.then(|| Matched { rule: rule.clone(), backend: None })
     }
 
     pub(super) fn backend(&self) -> Option<&Backend> {
@@ -89,6 +94,29 @@ impl Matched {
             change_headers(headers, &filters.response_headers, <[u8]>::eq_ignore_ascii_case);
         }
         for (name, value) in self.rule.spec().success_headers.iter().filter(|_| SUCCESSES.contains(&status)) {
+            headers.append_header(name.as_str(), value.as_bytes());
+        }
+    }
+
+    /// Changes the headers of a response that a proxy has generated. An error never becomes cacheable.
+    #[cold]
+    pub(crate) fn filter_own_response(&self, status: u16, headers: &mut impl Headers) {
+        let rule = self.rule.spec();
+        let is_server_error = status >= 500;
+        if !rule.adds_to_own_responses {
+            if !is_server_error {
+                self.filter_response(status, headers);
+            }
+            return;
+        }
+        // Nothing is removed, because a challenge or a redirect needs its headers.
+        let HeaderChanges { set, add, remove: _ } = &rule.filters.response_headers;
+        let of_success = if SUCCESSES.contains(&status) { &rule.success_headers[..] } else { &[] };
+        let is_allowed = |(name, _): &&_| !is_server_error || ![CACHE_CONTROL, EXPIRES].contains(name);
+        for (name, value) in set.iter().filter(is_allowed) {
+            headers.set_header(name.as_str(), value.as_bytes());
+        }
+        for (name, value) in add.iter().chain(of_success).filter(is_allowed) {
             headers.append_header(name.as_str(), value.as_bytes());
         }
     }

@@ -8,7 +8,7 @@ use crate::id::{Id, Kind};
 use crate::{ListenerId, Options, Placement, Problem, Reason, Translation};
 use routes::config::Listener;
 use routes::{Certificate, Host};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
 /// An Ingress that names a host. The older of two claims is the lesser.
@@ -19,18 +19,31 @@ struct Claim<'a> {
     id: &'a Id,
 }
 
-/// A certificate that an Ingress lists for a host.
-struct Listed<'a> {
-    claim: Claim<'a>,
-    certificate: &'a Arc<Certificate>,
-}
-
 pub(super) struct Hosts<'a> {
     ingresses: Vec<(&'a Id, &'a Translation)>,
     options: Options,
     /// The oldest Ingress with a rule for exactly this host or wildcard.
     claims: BTreeMap<&'a Host, Claim<'a>>,
-    certificates: HashMap<&'a Host, Vec<Listed<'a>>>,
+    /// The oldest Ingress that lists a certificate for exactly this host or wildcard.
+    first_listers: HashMap<&'a Host, Claim<'a>>,
+    /// The certificates that each namespace lists for it.
+    certificates: HashMap<&'a Host, HashMap<&'a str, Vec<&'a Arc<Certificate>>>>,
+    secret_hosts: SecretHosts<'a>,
+}
+
+/// The hosts for which any Ingress names a Secret.
+pub(super) struct SecretHosts<'a>(HashSet<&'a Host>);
+
+impl<'a> SecretHosts<'a> {
+    pub(super) fn new(routes: impl Iterator<Item = &'a Translation>) -> SecretHosts<'a> {
+        let under_tls = routes.flat_map(|route| &route.served.tls_hosts);
+        SecretHosts(under_tls.filter(|tls| tls.has_secret).map(|tls| &tls.host).collect())
+    }
+
+    /// A default certificate is listed for [`Host::Any`], and so counts for every host.
+    pub(super) fn cover(&self, host: &Host) -> bool {
+        covering(host).chain([Host::Any]).any(|host| self.0.contains(&host))
+    }
 }
 
 /// Returns `*.example.com` for `www.example.com`.
@@ -54,7 +67,8 @@ impl<'a> Hosts<'a> {
     pub(super) fn new(routes: &[(&'a Id, &'a Translation)], options: Options) -> Hosts<'a> {
         let ingresses: Vec<_> = routes.iter().copied().filter(|(id, _)| id.kind == Kind::Ingress).collect();
         let mut claims = BTreeMap::new();
-        let mut certificates = HashMap::<_, Vec<_>>::new();
+        let mut first_listers = HashMap::new();
+        let mut certificates = HashMap::<_, HashMap<_, Vec<_>>>::new();
         for (rank, &(id, ingress)) in ingresses.iter().enumerate() {
             let claim = Claim { rank, id };
             for place in &ingress.served.placements {
@@ -63,36 +77,32 @@ impl<'a> Hosts<'a> {
                 }
             }
             for (host, certificate) in &ingress.served.certificates {
-                certificates.entry(host).or_default().push(Listed { claim, certificate });
+                first_listers.entry(host).or_insert(claim);
+                certificates.entry(host).or_default().entry(namespace(id)).or_default().push(certificate);
             }
         }
-        Hosts { ingresses, options, claims, certificates }
+        let secret_hosts = SecretHosts::new(ingresses.iter().map(|(_, ingress)| *ingress));
+        Hosts { ingresses, options, claims, first_listers, certificates, secret_hosts }
     }
 
     fn owner(&self, host: &Host) -> Option<&'a Id> {
         covering(host).filter_map(|host| self.claims.get(&host)).min().map(|claim| claim.id)
     }
 
-    /// Returns the certificates that are listed for the host or for its wildcard.
-    fn listed(&self, host: &Host) -> impl Iterator<Item = &Listed<'a>> {
-        covering(host).filter_map(|host| self.certificates.get(&host)).flatten()
-    }
-
     /// Returns the certificates that one namespace lists for exactly this host or wildcard.
-    fn listed_by(&self, provider: &str, host: &Host) -> Vec<Arc<Certificate>> {
-        let all = self.certificates.get(host).into_iter().flatten();
-        all.filter(|listed| namespace(listed.claim.id) == provider).map(|listed| listed.certificate.clone()).collect()
+    fn listed_by(&self, provider: &str, host: &Host) -> &[&'a Arc<Certificate>] {
+        self.certificates.get(host).and_then(|by_namespace| by_namespace.get(provider)).map_or(&[], Vec::as_slice)
     }
 
     /// Returns the namespace whose certificate the host gets. That is the owner's namespace if it lists one for the
     /// host, or else the namespace of the oldest Ingress that does.
     fn provider(&self, host: &Host) -> Option<&'a str> {
         if let Some(owner) = self.owner(host)
-            && self.listed(host).any(|listed| namespace(listed.claim.id) == namespace(owner))
+            && covering(host).any(|host| !self.listed_by(namespace(owner), &host).is_empty())
         {
             return Some(namespace(owner));
         }
-        let oldest = self.listed(host).map(|listed| listed.claim).min()?;
+        let oldest = covering(host).filter_map(|host| self.first_listers.get(&host)).min()?;
         Some(namespace(oldest.id))
     }
 
@@ -110,7 +120,7 @@ impl<'a> Hosts<'a> {
             let lists_none_for_host = self.listed_by(provider, host).is_empty();
             if lists_none_for_host && self.provider(&wildcard) != Some(provider) {
                 all.extend(
-                    self.listed_by(provider, &wildcard).into_iter().map(|certificate| (host.clone(), certificate)),
+                    self.listed_by(provider, &wildcard).iter().map(|&certificate| (host.clone(), certificate.clone())),
                 );
             }
         }
@@ -146,12 +156,7 @@ impl<'a> Hosts<'a> {
         }
         let under_tls = route.served.tls_hosts.iter().map(|tls| &tls.host);
         let of_rules = route.served.placements.iter().map(|place| &place.host).filter(|host| **host != Host::Any);
-        // A default certificate is listed for `Host::Any`, and so counts for every host.
-        let has_secret = |host: &Host| {
-            route.served.names_secret_for(host)
-                || self.ingresses.iter().any(|(_, other)| other.served.names_secret_for(host))
-        };
-        let host = under_tls.chain(of_rules).find(|host| !has_secret(host))?;
+        let host = under_tls.chain(of_rules).find(|host| !self.secret_hosts.cover(host))?;
         let text = format!("spec.tls: no Ingress names a Secret for {host}, and there is no default certificate");
         Some(Problem::new(Reason::NoCertificate, format!("{text}; its TLS handshakes fail")))
     }
@@ -200,8 +205,8 @@ impl<'a> Hosts<'a> {
         }
         for (host, certificate) in &ingress.served.certificates {
             let Some(provider) = self.provider(host).filter(|provider| *provider != namespace(id)) else { continue };
-            let mut of_provider = self.listed(host).filter(|listed| namespace(listed.claim.id) == provider);
-            let is_copy = of_provider.any(|listed| listed.certificate.chain == certificate.chain);
+            let mut of_provider = covering(host).flat_map(|host| self.listed_by(provider, &host));
+            let is_copy = of_provider.any(|listed| listed.chain == certificate.chain);
             // Nothing is lost if the provider has the same certificate, or if a host below this wildcard still gets it.
             if !is_copy && !self.provides_below(id, ingress, host) {
                 let secret = &certificate.name;

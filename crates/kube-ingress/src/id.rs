@@ -59,7 +59,7 @@ impl Kind {
         Id { name: name.clone(), kind: self }
     }
 
-    pub(super) fn key(self, name: &Name) -> Key {
+    pub fn key(self, name: &Name) -> Key {
         Key::new((self, name))
     }
 }

@@ -122,12 +122,6 @@ pub struct Served {
     is_catch_all: bool,
 }
 
-impl Served {
-    fn names_secret_for(&self, host: &Host) -> bool {
-        self.tls_hosts.iter().any(|tls| tls.has_secret && routes::host::covers(&tls.host, host))
-    }
-}
-
 #[derive(Debug, PartialEq)]
 struct TlsHost {
     host: Host,

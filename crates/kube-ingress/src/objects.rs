@@ -1,7 +1,8 @@
 //! What is kept of the objects that routes refer to.
 
 use crate::annotations::own;
-use crate::gateway::api::{GrantSpec, Object};
+use crate::gateway::api::GrantSpec;
+use crate::gateway::unknown::Decoded;
 use crate::id::{Id, Kind};
 use k8s_openapi::api::core::v1::{Namespace, Secret, Service, ServiceSpec};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
@@ -235,14 +236,17 @@ impl Entry for NamespaceInfo {
 pub struct GrantInfo {
     namespace: Name,
     spec: GrantSpec,
+    /// An unknown field, which may narrow the grant, and so voids it.
+    pub(super) unknown: Option<String>,
 }
 
 impl Entry for GrantInfo {
-    type Object = Object<GrantSpec>;
+    type Object = Decoded<GrantSpec>;
     const OPTIONAL: bool = true;
 
     fn new(name: Name, grant: Self::Object, _: Option<&GrantInfo>) -> GrantInfo {
-        GrantInfo { namespace: Name::new("", name.namespace), spec: grant.spec }
+        let unknown = grant.unknown.all().next().map(str::to_owned);
+        GrantInfo { namespace: Name::new("", name.namespace), spec: grant.object.spec, unknown }
     }
 
     fn part_of(&self) -> Option<&Name> {

@@ -27,8 +27,8 @@ pub enum Reason {
     /// is not scaled. Use only HTTP or HTTPS listeners.
     UnsupportedProtocol,
     /// A rule with an invalid match is dropped, or closed if it has an access check. A rule with an unsupported filter
-    /// or option responds with 500. A route without a valid rule is not accepted, nor is a listener with client
-    /// certificates.
+    /// or option responds with 500, and one with an unknown field is closed. A route without a valid rule is not
+    /// accepted, nor is a listener with client certificates or an unknown field.
     ///
     /// Remedy: Correct or remove the field that the message names. See docs/kubernetes/ingress.md#gateway-api.
     UnsupportedValue,
@@ -124,7 +124,7 @@ pub enum Reason {
     ///
     /// Remedy: Raise the quota or change the policy that the message names, or delete unused Gateways.
     NoResources,
-    /// The Gateway has `spec.tls.backend`, or a listener cannot be programmed. `zeroscale check` also reports an
+    /// The Gateway or its class has an unsupported or unknown field, or a listener cannot be programmed. `zeroscale check` also reports an
     /// object that it cannot decode, or whose kind is not supported.
     ///
     /// Remedy: Correct or remove the field that the message names.

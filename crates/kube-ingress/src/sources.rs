@@ -2,10 +2,11 @@
 
 use crate::backend::Adoption;
 use crate::gateway::route::RouteInfo;
-use crate::gateway::{ClassInfo, GatewayInfo};
+use crate::gateway::{ClassInfo, GatewayInfo, unknown};
 use crate::id::{Id, Kind};
 use crate::knative::KnativeIngress;
 use crate::networking::IngressInfo;
+use crate::networking::host_facts::{HostFacts, KnownHosts};
 use crate::objects::{EndpointsInfo, GrantInfo, NamespaceInfo, SecretInfo, ServiceInfo};
 use crate::users::{UserSecret, UserSecrets};
 use crate::{Options, Problem, Reason, Translation};
@@ -74,6 +75,11 @@ impl Sources {
         self.changes.add(&kind.id(entry.part_of().unwrap_or(name)));
     }
 
+    /// Whether our controller has written an EndpointSlice for the Service.
+    pub fn has_our_slice(&self, service: &Name) -> bool {
+        self.slices.find(Key::new(service)).iter().any(|slice| slice.is_ours)
+    }
+
     /// Resolves once the first lists are complete.
     pub async fn synced(&self) {
         tokio::join!(self.classes.synced(), self.gateways.synced(), self.grants.synced(), self.namespaces.synced());
@@ -83,7 +89,7 @@ impl Sources {
 }
 
 /// What only an activator knows. No status depends on it.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Local {
     /// The ScaledService that has adopted each Service, by the name of the Service.
     pub covers: HashMap<Name, Adoption>,
@@ -112,17 +118,17 @@ impl<T> Tracked<T> {
     }
 }
 
-/// Returns the key of [`Lookup::influential_ingresses`].
+/// Returns the key of the Ingresses that change how others' rules for the host are served.
 pub(super) fn influential_key(host: &Host) -> Key {
     Key::new((Kind::Ingress, host))
 }
 
-/// Returns the key of [`Lookup::ingresses`].
+/// Returns the key of all Ingresses with a rule or a default backend for just this host.
 pub(super) fn ingresses_key(host: &Host) -> Key {
     Key::new((Kind::Ingress, host, "all"))
 }
 
-/// Returns the key of [`Lookup::ingresses_with_tls`].
+/// Returns the key of those among them that have a `tls` section.
 pub(super) fn tls_key(host: &Host) -> Key {
     Key::new((Kind::Ingress, host, "tls"))
 }
@@ -136,6 +142,7 @@ fn pending_key() -> Key {
 pub struct Lookup<'a> {
     pub(super) sources: &'a Sources,
     pub(super) local: Option<&'a Local>,
+    known_hosts: Option<&'a KnownHosts>,
     read: Vec<Key>,
     secrets: Vec<Arc<UserSecret>>,
     /// DNS names that are needed and have not been looked up yet.
@@ -144,7 +151,12 @@ pub struct Lookup<'a> {
 
 impl<'a> Lookup<'a> {
     pub fn new(sources: &'a Sources, local: Option<&'a Local>) -> Lookup<'a> {
-        Lookup { sources, local, read: Vec::new(), secrets: Vec::new(), awaited: Vec::new() }
+        Lookup { sources, local, known_hosts: None, read: Vec::new(), secrets: Vec::new(), awaited: Vec::new() }
+    }
+
+    /// Shares what it finds out about hosts with the other lookups of one update.
+    pub(super) fn sharing(self, known_hosts: &'a KnownHosts) -> Lookup<'a> {
+        Lookup { known_hosts: Some(known_hosts), ..self }
     }
 
     pub fn finish<T>(mut self, value: T) -> Tracked<T> {
@@ -159,22 +171,19 @@ impl<'a> Lookup<'a> {
         self.sources
     }
 
-    /// The Ingresses that change how others' rules for the host are served.
-    pub(super) fn influential_ingresses(&mut self, host: &Host) -> Vec<Arc<IngressInfo>> {
-        self.read.push(influential_key(host));
-        self.sources.ingresses.find(influential_key(host))
+    /// Records that the result must be computed again when an Ingress with this key changes.
+    pub(super) fn depend_on_ingresses(&mut self, key: Key) {
+        self.read.push(key);
     }
 
-    /// All Ingresses with a rule or a default backend for just this host.
-    pub(super) fn ingresses(&mut self, host: &Host) -> Vec<Arc<IngressInfo>> {
-        self.read.push(ingresses_key(host));
-        self.sources.ingresses.find(ingresses_key(host))
-    }
-
-    /// Those of [`Lookup::ingresses`] that have a `tls` section.
-    pub(super) fn ingresses_with_tls(&mut self, host: &Host) -> Vec<Arc<IngressInfo>> {
-        self.read.push(tls_key(host));
-        self.sources.ingresses.find(tls_key(host))
+    /// Returns what the host's Ingresses decide together, including this version of `own`. The caller records which of
+    /// them it depends on.
+    pub(super) fn host(&self, host: &Host, own: &IngressInfo) -> Arc<HostFacts> {
+        let read = || HostFacts::new(host, self.sources.ingresses.find(ingresses_key(host)), self.sources.options);
+        match self.known_hosts {
+            Some(known) => known.get(host, own, read),
+            None => Arc::new(read()),
+        }
     }
 
     /// Starts or keeps the watch of a Secret with basic auth users. Returns `Ok(None)` until the Secret has been read.
@@ -221,10 +230,12 @@ impl<'a> Lookup<'a> {
         }
         let namespace = Name::new("", to.name.namespace.clone());
         let grants = self.depend_on(Kind::ReferenceGrant, &namespace).grants.find(Key::new(&namespace));
-        if !grants.iter().any(|grant| grant.allows(from, to)) {
-            return Err(Problem::new(Reason::RefNotPermitted, format!("no ReferenceGrant allows the use of {to}")));
+        let mut message = format!("no ReferenceGrant allows the use of {to}");
+        for grant in grants.iter().filter(|grant| grant.allows(from, to)) {
+            let Some(path) = &grant.unknown else { return Ok(()) };
+            message = format!("the ReferenceGrant for {to} is void; {}", unknown::refusal(path));
         }
-        Ok(())
+        Err(Problem::new(Reason::RefNotPermitted, message))
     }
 
     /// Gives the hosts of the `tls` entry at `field` the certificate in `secret`.

@@ -3,8 +3,9 @@
 use crate::gateway::{self, Gateway};
 use crate::hosts::Hosts;
 use crate::id::{Id, Kind};
+use crate::networking::host_facts::KnownHosts;
 use crate::sources::{Local, Lookup, Sources, Tracked};
-use crate::{ListenerId, Options, Problem, Translation, conflicts};
+use crate::{ListenerId, Options, Problem, Reason, Translation, conflicts};
 use kube_api::cache::{Entry, Key};
 use kube_api::name::Name;
 use kube_api::names::{INGRESS_HTTP_PORT, INGRESS_HTTPS_PORT};
@@ -35,7 +36,11 @@ pub struct Update {
 impl Table {
     /// Applies the changes that `sources` has collected. `local` is `None` outside an activator.
     pub fn update(&mut self, sources: &Sources, local: Option<&Local>) -> Update {
-        let mut touched = sources.changes.take();
+        self.apply(sources.changes.take(), sources, local)
+    }
+
+    /// Like [`Table::update`], for changes that the caller has taken from `sources`.
+    pub fn apply(&mut self, mut touched: HashSet<Id>, sources: &Sources, local: Option<&Local>) -> Update {
         // The Gateways' keys are left out, because their status changes with every new route. `update_gateway` adds a
         // Gateway's key only if its listeners have changed, which is what routes depend on.
         let keys = touched.iter().filter(|id| id.kind != Kind::Gateway).map(|id| id.kind.key(&id.name)).collect();
@@ -54,8 +59,9 @@ impl Table {
 
         // Routes come last, because a changed Gateway makes its routes stale.
         touched.extend(self.routes.iter().filter(|(_, route)| route.is_stale(&update.keys)).map(|(id, _)| id.clone()));
+        let known_hosts = KnownHosts::default();
         for id in &touched {
-            self.update_route(id, Lookup::new(sources, local), &mut update);
+            self.update_route(id, Lookup::new(sources, local).sharing(&known_hosts), &mut update);
         }
         Update { touched, ..update }
     }
@@ -160,6 +166,7 @@ impl Table {
                 let routes = placed.remove(&ListenerId::Gateway(name.clone(), index)).unwrap_or_default();
                 port.listeners.push(Listener { host, routes });
             }
+            keep_refused_hosts(gateway, &mut gateway_ports);
             ports.extend(gateway_ports);
         }
         ports
@@ -184,5 +191,18 @@ impl Table {
     /// True while a route is closed only because its Secret has not been read yet.
     pub fn awaits_secrets(&self) -> bool {
         self.routes.values().any(|route| route.awaits_secrets())
+    }
+}
+
+/// Gives each refused listener's host a listener without routes. Otherwise a wider listener on the same port would serve
+/// that host, without the check that was not understood.
+fn keep_refused_hosts(gateway: &Gateway, ports: &mut BTreeMap<u16, Port>) {
+    let is_refused = |problem: &Problem| problem.reason == Reason::UnsupportedValue;
+    for refused in gateway.listeners.iter().filter(|listener| listener.rejected.as_ref().is_some_and(is_refused)) {
+        if let Some(port) = ports.values_mut().find(|port| port.public_port == refused.port)
+            && port.listeners.iter().all(|listener| listener.host != refused.host)
+        {
+            port.listeners.push(Listener { host: refused.host.clone(), routes: Vec::new() });
+        }
     }
 }

@@ -17,6 +17,12 @@ pub struct Placed<'a, Port, Source> {
     pub source: Source,
 }
 
+impl<Port: Eq, Source> Placed<'_, Port, Source> {
+    fn is_beside(&self, other: &Self) -> bool {
+        self.port == other.port && self.host == other.host
+    }
+}
+
 /// A path of a guarded backend that is also served without a check.
 pub struct Overlap<'p, 'a, Port, Source> {
     pub guarded: &'p Placed<'a, Port, Source>,
@@ -38,13 +44,21 @@ pub fn overlaps<'p, 'a, Port: Eq + Hash, Source>(
     if checks.is_empty() {
         return Vec::new();
     }
-    let mut open_rules = HashMap::<&Target, Vec<_>>::new();
+    // Each run has the rules of one port and host, so that a guarded rule can pass over those of its own.
+    let mut open_rules = HashMap::<&Target, Vec<Vec<(&Placed<'a, Port, Source>, &Rule)>>>::new();
     for (placed, rule) in rules().filter(|(_, rule)| !rule.controls_access()) {
-        targets(rule).for_each(|target| open_rules.entry(target).or_default().push((placed, rule)));
+        for target in targets(rule) {
+            let runs = open_rules.entry(target).or_default();
+            match runs.last_mut() {
+                Some(run) if run[0].0.is_beside(placed) => run.push((placed, rule)),
+                _ => runs.push(vec![(placed, rule)]),
+            }
+        }
     }
     let mut found = Vec::new();
     for (guarded, rule) in rules().filter(|(_, rule)| rule.controls_access()) {
-        let mut others = targets(rule).filter_map(|target| open_rules.get(target)).flatten();
+        let runs = targets(rule).filter_map(|target| open_rules.get(target)).flatten();
+        let mut others = runs.filter(|run| !run[0].0.is_beside(guarded)).flatten();
         found.extend(others.find_map(|&(open, open_rule)| {
             let own_checks = checks.get(&(&open.port, open.host)).map_or(&[][..], Vec::as_slice);
             let is_unchecked = |path: &&str| !own_checks.iter().any(|check| serves(check, path));
@@ -58,7 +72,7 @@ pub fn overlaps<'p, 'a, Port: Eq + Hash, Source>(
 }
 
 /// The routes whose auth request goes to their own host, where no rule has its path. With that path.
-pub fn unserved_auth_paths<'p, 'a, Port: Eq, Source>(
+pub fn unserved_auth_paths<'p, 'a, Port: Eq + Hash, Source>(
     all: &'p [Placed<'a, Port, Source>],
 ) -> Vec<(&'p Placed<'a, Port, Source>, String)> {
     let auth_path = |rule: &Rule| {
@@ -79,7 +93,12 @@ pub fn unserved_auth_paths<'p, 'a, Port: Eq, Source>(
         }
     };
     let paths = all.iter().filter_map(|placed| Some((placed, placed.route.rules.iter().find_map(auth_path)?)));
-    paths.filter(|(placed, path)| !is_served(placed, path)).collect()
+    // The routes of a host mostly share one auth path.
+    let mut known = HashMap::new();
+    let is_unserved = |&(placed, ref path): &(&'p Placed<'a, Port, Source>, String)| {
+        !*known.entry((&placed.port, placed.host, path.clone())).or_insert_with(|| is_served(placed, path))
+    };
+    paths.filter(is_unserved).collect()
 }
 
 fn targets(rule: &Rule) -> impl Iterator<Item = &Target> {

@@ -8,6 +8,10 @@ use std::hash::{Hash, Hasher};
 const TEXT_MAX: usize = 4096;
 /// Of the compiled form, and of each thread's cache for it.
 const MEMORY_MAX: usize = 256 << 10;
+/// The sizes by which patterns are counted. The library tells a size only by refusing a lower limit.
+const SIZE_CLASSES: [usize; 3] = [8 << 10, 64 << 10, MEMORY_MAX];
+/// Of all patterns of one object.
+const TOTAL_MIB_MAX: usize = 32;
 
 /// The part of a request that a pattern is matched against.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -24,6 +28,34 @@ pub enum Subject {
 pub struct Pattern {
     text: Box<str>,
     regex: Regex,
+    /// One of [`SIZE_CLASSES`].
+    size: usize,
+}
+
+/// Bounds the memory of one object's patterns.
+#[doc(hidden)]
+#[derive(Default)]
+pub struct PatternBudget {
+    used: usize,
+}
+
+impl PatternBudget {
+    /// Returns the result of `compile`, unless the budget is spent. A failure counts as the largest pattern, because it
+    /// may take as long.
+    pub fn compile(&mut self, compile: impl FnOnce() -> Result<Pattern, String>) -> Result<Pattern, String> {
+        if self.is_spent() {
+            return Err(format!(
+                "the object's regular expressions exceed the limit of {TOTAL_MIB_MAX} MiB, once compiled"
+            ));
+        }
+        let compiled = compile();
+        self.used += compiled.as_ref().map_or(MEMORY_MAX, |pattern| pattern.size);
+        compiled
+    }
+
+    pub fn is_spent(&self) -> bool {
+        self.used >= TOTAL_MIB_MAX << 20
+    }
 }
 
 impl Pattern {
@@ -53,7 +85,7 @@ impl Pattern {
     pub fn covering(text: &str) -> Pattern {
         let prefix = literal_start(text);
         let regex = Regex::new(&format!("(?i-u)^{prefix}")).expect("the prefix is short and has only literals");
-        Pattern { text: text.into(), regex }
+        Pattern { text: text.into(), regex, size: SIZE_CLASSES[0] }
     }
 
     pub(crate) fn new(text: &str, expression: &str) -> Result<Pattern, String> {
@@ -63,9 +95,13 @@ impl Pattern {
         if !text.is_ascii() {
             return Err(format!("{text:?} must be ASCII; percent-encode other characters of a path"));
         }
-        let built =
-            RegexBuilder::new(expression).unicode(false).size_limit(MEMORY_MAX).dfa_size_limit(MEMORY_MAX).build();
-        built.map(|regex| Pattern { text: text.into(), regex }).map_err(|error| {
+        let build = |size| {
+            let regex =
+                RegexBuilder::new(expression).unicode(false).size_limit(size).dfa_size_limit(MEMORY_MAX).build()?;
+            Ok(Pattern { text: text.into(), regex, size })
+        };
+        let [small, medium, large] = SIZE_CLASSES;
+        build(small).or_else(|_| build(medium)).or_else(|_| build(large)).map_err(|error: regex::Error| {
             let error = error.to_string();
             let cause = error.lines().last().unwrap_or_default().trim_start_matches("error: ");
             format!("{text:?} is not a supported regular expression: {cause}")

@@ -57,6 +57,10 @@ pub struct Rule {
     pub is_default: bool,
     /// The app gets `X-Scheme` and `X-Forwarded-Scheme`, as from ingress-nginx.
     pub sends_scheme: bool,
+    /// The app's `X-Forwarded-For` has only the client's address.
+    pub sends_only_client: bool,
+    /// The response headers that it adds are for our own responses too, as those of nginx's snippets are.
+    pub adds_to_own_responses: bool,
     pub audience: Audience,
     /// Added to the responses with one of the [`SUCCESSES`].
     pub success_headers: Vec<(HeaderName, HeaderValue)>,

@@ -66,7 +66,7 @@ type Sent = (&'static str, &'static [&'static str]);
 
 /// The headers that we send both to the app and to the auth server.
 const TO_BOTH: [Sent; 6] = [
-    ("x-forwarded-for", &["$proxy_add_x_forwarded_for", "$full_x_forwarded_for", "$remote_addr"]),
+    ("x-forwarded-for", &["$proxy_add_x_forwarded_for", "$full_x_forwarded_for"]),
     ("x-forwarded-host", HOSTS),
     ("x-forwarded-port", &["$server_port", "$pass_port"]),
     ("x-forwarded-proto", SCHEMES),
@@ -80,8 +80,9 @@ const TO_APP: [Sent; 5] = [
     ("x-forwarded-scheme", SCHEMES),
     ("x-scheme", SCHEMES),
 ];
-const TO_AUTH_SERVER: [Sent; 7] = [
+const TO_AUTH_SERVER: [Sent; 8] = [
     ("x-auth-request-redirect", &["$request_uri"]),
+    ("x-forwarded-for", &["$remote_addr"]),
     ("x-forwarded-method", &["$request_method"]),
     ("x-forwarded-uri", &["$request_uri"]),
     ("x-original-method", &["$request_method"]),
@@ -99,6 +100,7 @@ pub(crate) struct Snippet {
     success_headers: Vec<(HeaderName, HeaderValue)>,
     /// Whether it has any `add_header`, even one with an empty value, which adds nothing.
     has_add_header: bool,
+    sends_only_client: bool,
     pub(super) max_body_bytes: Option<u64>,
     pub(super) read_timeout: Option<Duration>,
     pub(super) send_timeout: Option<Duration>,
@@ -184,6 +186,9 @@ impl Snippet {
                     replace(&mut self.response_headers, name.trim_end_matches([':', ' ']), "")?;
                 }
             }
+            ["proxy_set_header", name, "$remote_addr"] if name.eq_ignore_ascii_case("x-forwarded-for") => {
+                self.sends_only_client = true;
+            }
             ["proxy_set_header", name, value] => replace(&mut self.request_headers, name, value)?,
             ["client_max_body_size", size] => {
                 let Size(bytes) = size.parse()?;
@@ -198,7 +203,9 @@ impl Snippet {
 
     /// Returns a rule that has only the snippet's headers.
     pub(super) fn to_rule(&self) -> Rule {
-        let mut rule = Rule::default();
+        let has_headers = self.has_add_header || !self.response_headers.set.is_empty();
+        let mut rule =
+            Rule { sends_only_client: self.sends_only_client, adds_to_own_responses: has_headers, ..Rule::default() };
         rule.filters.request_headers = self.request_headers.clone();
         rule.filters.response_headers = self.response_headers.clone();
         rule.success_headers.clone_from(&self.success_headers);
@@ -207,6 +214,7 @@ impl Snippet {
 
     /// Adds a server's response headers to a rule. Those of the rule's own snippet, `location`, take precedence.
     pub(crate) fn pass_down(&self, location: &Snippet, rule: &mut Rule) {
+        rule.adds_to_own_responses = true;
         let own = &mut rule.filters.response_headers;
         for (name, value) in &self.response_headers.set {
             if !own.remove.contains(name) && own.set.iter().all(|(own_name, _)| own_name != name) {

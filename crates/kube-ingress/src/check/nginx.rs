@@ -3,6 +3,7 @@
 use super::report::Findings;
 use super::{is_ingress, kind_of, load, name_of};
 use crate::annotations::reader::{PREFIX, flag};
+use crate::hosts::SecretHosts;
 use crate::id::{Id, Kind};
 use crate::table::Table;
 use crate::{ListenerId, Options, Problem, Reason};
@@ -39,18 +40,25 @@ pub(super) fn is_config_map(object: &Value) -> bool {
     kind_of(object) == "ConfigMap" && (is_of_nginx || seems_of_nginx)
 }
 
+/// Whether the ConfigMap makes ingress-nginx trust a load balancer's `X-Forwarded-For`, and yet send apps one address.
+pub(super) fn shortens_forwarded_for(object: &Value) -> bool {
+    let is_on = |key| setting(object, key).is_some_and(|value| flag(&value) == Ok(true));
+    is_config_map(object) && is_on("use-forwarded-headers") && !is_on("compute-full-forwarded-for")
+}
+
 /// Adds a finding for each Ingress whose redirect to HTTPS would change, or that would lose an access check.
 pub(super) fn compare(objects: &[Value], ours: &Table, options: Options, findings: &mut Findings) {
     let config_maps: Vec<_> = objects.iter().filter(|object| is_config_map(object)).collect();
     let ingresses: Vec<_> = objects.iter().filter(|object| is_ingress(object)).collect();
     let theirs = as_in_nginx(&ingresses, &config_maps);
+    let [ours, theirs] = [ours, &theirs].map(Redirects::new);
     // Without the ConfigMap, an Ingress that opts out of a global login is the only sign of one.
     let opting_out =
         ingresses.iter().find(|ingress| annotation(ingress, "enable-global-auth").map(flag) == Some(Ok(false)));
 
     for ingress in &ingresses {
         let id = Kind::Ingress.id(&name_of(ingress));
-        findings.add(&id, redirect_difference(&id, ours, &theirs, options));
+        findings.add(&id, redirect_difference(&id, &ours, &theirs, options));
         for config_map in &config_maps {
             findings.add(&id, lost_checks(ingress, config_map));
         }
@@ -109,9 +117,9 @@ fn as_in_nginx(ingresses: &[&Value], config_maps: &[&Value]) -> Table {
     load::translate(&sources)
 }
 
-fn redirect_difference(id: &Id, ours: &Table, theirs: &Table, options: Options) -> Option<Problem> {
-    let by_us = redirected_hosts(id, ours);
-    let by_nginx = redirected_hosts(id, theirs);
+fn redirect_difference(id: &Id, ours: &Redirects<'_>, theirs: &Redirects<'_>, options: Options) -> Option<Problem> {
+    let by_us = ours.hosts_of(id);
+    let by_nginx = theirs.hosts_of(id);
     let message = if let Some(host) = by_nginx.difference(&by_us).next() {
         let remedy = if options.redirects_to_https {
             "add the annotation force-ssl-redirect"
@@ -126,23 +134,33 @@ fn redirect_difference(id: &Id, ours: &Table, theirs: &Table, options: Options) 
     Some(Problem::new(Reason::RedirectDiffers, message))
 }
 
-/// Returns the hosts on which a path of the Ingress redirects to HTTPS.
-fn redirected_hosts<'t>(id: &Id, table: &'t Table) -> BTreeSet<&'t Host> {
-    let mut hosts = BTreeSet::new();
-    let Some(ingress) = table.route(id) else { return hosts };
-    for place in ingress.served.placements.iter().filter(|place| place.listener == ListenerId::Ingress) {
-        let written_rules = place.route.rules.iter().filter(|rule| !rule.is_default);
-        let mut open_guards = written_rules.filter_map(|rule| rule.guards.as_ref()).filter(|guards| !guards.closed);
-        let redirects = open_guards.any(|guards| match guards.https_redirect {
-            Some(HttpsRedirect::Always | HttpsRedirect::ExceptChallenges) => true,
-            Some(HttpsRedirect::WithCertificate) => {
-                table.routes().any(|(_, route)| route.served.names_secret_for(&place.host))
-            }
-            Some(HttpsRedirect::Never) | None => false,
-        });
-        if redirects {
-            hosts.insert(&place.host);
-        }
+/// The redirects to HTTPS of one translation.
+struct Redirects<'t> {
+    table: &'t Table,
+    secret_hosts: SecretHosts<'t>,
+}
+
+impl<'t> Redirects<'t> {
+    fn new(table: &'t Table) -> Redirects<'t> {
+        Redirects { table, secret_hosts: SecretHosts::new(table.routes().map(|(_, route)| route)) }
     }
-    hosts
+
+    /// Returns the hosts on which a path of the Ingress redirects to HTTPS.
+    fn hosts_of(&self, id: &Id) -> BTreeSet<&'t Host> {
+        let mut hosts = BTreeSet::new();
+        let Some(ingress) = self.table.route(id) else { return hosts };
+        for place in ingress.served.placements.iter().filter(|place| place.listener == ListenerId::Ingress) {
+            let written_rules = place.route.rules.iter().filter(|rule| !rule.is_default);
+            let mut open_guards = written_rules.filter_map(|rule| rule.guards.as_ref()).filter(|guards| !guards.closed);
+            let redirects = open_guards.any(|guards| match guards.https_redirect {
+                Some(HttpsRedirect::Always | HttpsRedirect::ExceptChallenges) => true,
+                Some(HttpsRedirect::WithCertificate) => self.secret_hosts.cover(&place.host),
+                Some(HttpsRedirect::Never) | None => false,
+            });
+            if redirects {
+                hosts.insert(&place.host);
+            }
+        }
+        hosts
+    }
 }

@@ -3,15 +3,21 @@
 //! The `gateway-api` crate is built on an older `kube`. Here every field has a
 //! default and enumerations are strings, so that an object from a newer
 //! release gets a status instead of being skipped.
+//!
+//! A field that is missing here is refused: see [`super::unknown`]. `flatten`, `untagged` and a `Value` hide the fields
+//! below them, so a `Value` is only for a field that is refused as a whole or has no effect.
 
 use crate::id::Kind;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use kube::api::{ApiResource, ObjectMeta};
 use kube_api::name::Name;
-use serde::{Deserialize, Serialize};
+use serde::de::value::MapAccessDeserializer;
+use serde::de::{MapAccess, Visitor};
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::fmt;
 
 /// An object with the spec `S`. Unlike `kube::core::Object`, it decodes without a spec, which some releases allow.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -52,6 +58,11 @@ impl<S> kube::Resource for Object<S> {
     }
 }
 
+/// Whether a scope, such as `defaultScope`, asks for anything.
+pub(crate) fn is_on(scope: Option<&str>) -> bool {
+    !matches!(scope, None | Some("" | "None"))
+}
+
 /// A reference to an object or a kind. Absent fields are not serialized, because a route's status must repeat its
 /// `parentRefs` as they were written.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
@@ -87,6 +98,7 @@ impl Reference {
 #[serde(default, rename_all = "camelCase")]
 pub struct ClassSpec {
     pub(crate) controller_name: String,
+    description: Value,
     pub(crate) parameters_ref: Option<Reference>,
 }
 
@@ -97,7 +109,22 @@ pub struct GatewaySpec {
     pub(crate) listeners: Vec<Listener>,
     pub(crate) addresses: Vec<Pair>,
     pub infrastructure: Infrastructure,
-    pub(crate) tls: Value,
+    pub(crate) tls: Option<GatewayTls>,
+    pub(crate) allowed_listeners: Option<AllowedListeners>,
+    pub(crate) default_scope: Option<String>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(crate) struct GatewayTls {
+    pub(crate) frontend: Value,
+    pub(crate) backend: Value,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(crate) struct AllowedListeners {
+    pub(crate) namespaces: AllowedNamespaces,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
@@ -122,6 +149,7 @@ pub(crate) struct Listener {
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct ListenerTls {
+    pub(crate) mode: Option<String>,
     pub(crate) certificate_refs: Vec<Reference>,
 }
 
@@ -153,16 +181,18 @@ pub struct RouteSpec {
     pub(crate) parent_refs: Vec<Reference>,
     pub(crate) hostnames: Vec<String>,
     pub(crate) rules: Vec<Rule>,
+    pub(crate) use_default_gateways: Option<String>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct Rule {
+    name: Value,
     pub(crate) matches: Vec<Match>,
     pub(crate) filters: Vec<Filter>,
     pub(crate) backend_refs: Vec<Backend>,
     pub(crate) timeouts: Timeouts,
-    pub(crate) retry: Value,
+    pub(crate) retry: Option<Retry>,
     pub(crate) session_persistence: Option<SessionPersistence>,
 }
 
@@ -173,17 +203,69 @@ pub(crate) struct SessionPersistence {
     pub(crate) session_name: Option<String>,
     pub(crate) absolute_timeout: Option<String>,
     pub(crate) idle_timeout: Option<String>,
-    pub(crate) cookie_config: Value,
+    pub(crate) cookie_config: Option<CookieConfig>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(crate) struct CookieConfig {
+    pub(crate) lifetime_type: Option<String>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(crate) struct Retry {
+    pub(crate) codes: Option<Vec<u16>>,
+    pub(crate) attempts: Option<u32>,
+    pub(crate) backoff: Option<String>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct Match {
     pub(crate) path: Option<Pair>,
-    /// A string in an HTTPRoute, an object in a GRPCRoute.
-    pub(crate) method: Value,
+    pub(crate) method: Option<Method>,
     pub(crate) headers: Vec<Pair>,
     pub(crate) query_params: Vec<Pair>,
+}
+
+/// A string in an HTTPRoute, and an object in a GRPCRoute.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Method {
+    Http(String),
+    Grpc(GrpcMethod),
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(crate) struct GrpcMethod {
+    pub(crate) r#type: Option<String>,
+    pub(crate) service: Option<String>,
+    pub(crate) method: Option<String>,
+}
+
+impl<'de> Deserialize<'de> for Method {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Method, D::Error> {
+        deserializer.deserialize_any(MethodVisitor)
+    }
+}
+
+struct MethodVisitor;
+
+impl<'de> Visitor<'de> for MethodVisitor {
+    type Value = Method;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("an HTTP method, or a gRPC service and method")
+    }
+
+    fn visit_str<E>(self, method: &str) -> Result<Method, E> {
+        Ok(Method::Http(method.to_owned()))
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, fields: A) -> Result<Method, A::Error> {
+        GrpcMethod::deserialize(MapAccessDeserializer::new(fields)).map(Method::Grpc)
+    }
 }
 
 /// A header, query parameter, path or address. Each uses only some of the fields.
@@ -198,10 +280,20 @@ pub(crate) struct Pair {
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct Backend {
-    #[serde(flatten)]
-    pub(crate) reference: Reference,
+    name: Box<str>,
+    namespace: Option<Box<str>>,
+    group: Option<Box<str>>,
+    kind: Option<Box<str>>,
+    port: Option<u16>,
     pub(crate) weight: Option<u32>,
     pub(crate) filters: Vec<Filter>,
+}
+
+impl Backend {
+    pub(crate) fn reference(&self) -> Reference {
+        let Backend { name, namespace, group, kind, port, .. } = self.clone();
+        Reference { name, namespace, group, kind, port, section_name: None }
+    }
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
@@ -220,6 +312,9 @@ pub(crate) struct Filter {
     pub(crate) request_redirect: UrlChange,
     pub(crate) url_rewrite: UrlChange,
     pub(crate) cors: Cors,
+    extension_ref: Value,
+    external_auth: Value,
+    request_mirror: Value,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
@@ -255,6 +350,7 @@ pub(crate) struct UrlChange {
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct PathModifier {
+    r#type: Value,
     pub(crate) replace_full_path: Option<Box<str>>,
     pub(crate) replace_prefix_match: Option<Box<str>>,
 }

@@ -8,18 +8,20 @@ pub mod api;
 pub(super) mod route;
 mod rule;
 mod sessions;
+pub(crate) mod unknown;
 
 use crate::annotations::own;
 use crate::id::{Id, Kind};
 use crate::sources::Lookup;
 use crate::{Origin, Problem, Reason};
-use api::{AllowedNamespaces, ClassSpec, GatewaySpec, Object};
+use api::{AllowedNamespaces, ClassSpec, GatewaySpec};
 use kube_api::cache::Entry;
 use kube_api::name::Name;
 use kube_api::names;
 use ring::digest::{SHA256, digest};
 use routes::{Certificate, Host};
 use std::sync::Arc;
+use unknown::{Decoded, UnknownFields};
 
 const ROUTE_KINDS: [Kind; 2] = [Kind::HttpRoute, Kind::GrpcRoute];
 
@@ -31,14 +33,17 @@ pub struct ClassInfo {
 }
 
 impl Entry for ClassInfo {
-    type Object = Object<ClassSpec>;
+    type Object = Decoded<ClassSpec>;
     const OPTIONAL: bool = true;
 
-    fn new(_: Name, class: Self::Object, _: Option<&ClassInfo>) -> ClassInfo {
+    fn new(_: Name, Decoded { object: class, unknown }: Self::Object, _: Option<&ClassInfo>) -> ClassInfo {
+        let parameters =
+            class.spec.parameters_ref.map(|_| unsupported(Reason::InvalidParameters, "spec.parametersRef"));
         ClassInfo {
             origin: Origin::new(&class.metadata, class.status),
             is_ours: class.spec.controller_name == names::GATEWAY_CONTROLLER,
-            rejected: class.spec.parameters_ref.map(|_| unsupported(Reason::InvalidParameters, "spec.parametersRef")),
+            rejected: parameters
+                .or_else(|| unknown.all().next().map(|path| Problem::new(Reason::Invalid, unknown::refusal(path)))),
         }
     }
 }
@@ -47,18 +52,19 @@ impl Entry for ClassInfo {
 pub struct GatewayInfo {
     pub origin: Origin,
     pub spec: GatewaySpec,
+    unknown: UnknownFields,
     /// The warning for an annotation that asks for guards, which a Gateway cannot have.
     pub warning: Option<Problem>,
 }
 
 impl Entry for GatewayInfo {
-    type Object = Object<GatewaySpec>;
+    type Object = Decoded<GatewaySpec>;
     const OPTIONAL: bool = true;
 
-    fn new(name: Name, gateway: Self::Object, _: Option<&GatewayInfo>) -> GatewayInfo {
+    fn new(name: Name, Decoded { object: gateway, unknown }: Self::Object, _: Option<&GatewayInfo>) -> GatewayInfo {
         let misplaced = gateway.metadata.annotations.as_ref().and_then(own::misplaced);
         let warning = misplaced.map(|key| own::ignored_on(Kind::Gateway.id(&name), key));
-        GatewayInfo { origin: Origin::new(&gateway.metadata, gateway.status), spec: gateway.spec, warning }
+        GatewayInfo { origin: Origin::new(&gateway.metadata, gateway.status), spec: gateway.spec, unknown, warning }
     }
 }
 
@@ -96,13 +102,13 @@ pub(super) fn translate(name: &Name, lookup: &mut Lookup<'_>) -> Option<Gateway>
     let class_name = Name::new("", source.spec.gateway_class_name.as_str());
     let class =
         lookup.depend_on(Kind::GatewayClass, &class_name).classes.get(&class_name).filter(|class| class.is_ours)?;
-    let rejected = gateway_rejection(&source.spec, &class);
+    let rejected = gateway_rejection(&source, &class);
     let service_name = Name::new(lookup.sources.namespace.clone(), service_name(name));
     let service = lookup.service(&service_name);
 
     let mut listeners = Vec::new();
     for index in 0..source.spec.listeners.len() {
-        let mut listener = listener(&Kind::Gateway.id(name), &source.spec, index, lookup);
+        let mut listener = listener(&Kind::Gateway.id(name), &source, index, lookup);
         if let Some(problem) = &rejected {
             listener.rejected.get_or_insert(Problem::new(Reason::Invalid, &problem.message));
         }
@@ -127,13 +133,19 @@ pub(super) fn translate(name: &Name, lookup: &mut Lookup<'_>) -> Option<Gateway>
     })
 }
 
-fn gateway_rejection(spec: &GatewaySpec, class: &ClassInfo) -> Option<Problem> {
+fn gateway_rejection(GatewayInfo { spec, unknown, .. }: &GatewayInfo, class: &ClassInfo) -> Option<Problem> {
     if spec.infrastructure.parameters_ref.is_some() {
         Some(unsupported(Reason::InvalidParameters, "spec.infrastructure.parametersRef"))
     } else if spec.addresses.iter().any(|address| !address.value.is_empty()) {
         Some(unsupported(Reason::UnsupportedAddress, "spec.addresses[].value"))
-    } else if !spec.tls["backend"].is_null() {
+    } else if spec.tls.as_ref().is_some_and(|tls| !tls.backend.is_null()) {
         Some(unsupported(Reason::Invalid, "spec.tls.backend"))
+    } else if api::is_on(spec.allowed_listeners.as_ref().map(|allowed| &*allowed.namespaces.from)) {
+        Some(unsupported(Reason::Invalid, "spec.allowedListeners"))
+    } else if api::is_on(spec.default_scope.as_deref()) {
+        Some(unsupported(Reason::Invalid, "spec.defaultScope"))
+    } else if let Some(path) = unknown.outside("spec.listeners[") {
+        Some(Problem::new(Reason::Invalid, unknown::refusal(path)))
     } else {
         class.rejected.clone().map(|problem| problem.at("GatewayClass"))
     }
@@ -147,8 +159,8 @@ pub fn service_name(gateway: &Name) -> String {
     format!("gateway-{:.34}-{hash:020x}", gateway.name.replace('.', "-"))
 }
 
-fn listener(gateway: &Id, gateway_spec: &GatewaySpec, index: usize, lookup: &mut Lookup<'_>) -> Listener {
-    let spec = &gateway_spec.listeners[index];
+fn listener(gateway: &Id, source: &GatewayInfo, index: usize, lookup: &mut Lookup<'_>) -> Listener {
+    let spec = &source.spec.listeners[index];
     let field = format!("spec.listeners[{index}]");
     let mut listener = Listener {
         name: spec.name.clone(),
@@ -159,7 +171,7 @@ fn listener(gateway: &Id, gateway_spec: &GatewaySpec, index: usize, lookup: &mut
         certificates: Vec::new(),
         kinds: ROUTE_KINDS.into_iter().filter(|kind| allows_kind(spec, *kind)).collect(),
         namespaces: spec.allowed_routes.namespaces.clone(),
-        rejected: listener_rejection(&field, spec, gateway_spec),
+        rejected: listener_rejection(&field, spec, source),
         unresolved: Vec::new(),
         usable: false,
     };
@@ -193,7 +205,8 @@ fn allows_kind(listener: &api::Listener, kind: Kind) -> bool {
     is_http(listener) && (listed.is_empty() || listed.iter().any(|wanted| wanted.is(kind)))
 }
 
-fn listener_rejection(field: &str, spec: &api::Listener, gateway: &GatewaySpec) -> Option<Problem> {
+fn listener_rejection(field: &str, spec: &api::Listener, source: &GatewayInfo) -> Option<Problem> {
+    let GatewayInfo { spec: gateway, unknown, .. } = source;
     if !is_http(spec) {
         return Some(Problem::new(Reason::UnsupportedProtocol, format!("{field}.protocol: must be HTTP or HTTPS")));
     }
@@ -205,9 +218,15 @@ fn listener_rejection(field: &str, spec: &api::Listener, gateway: &GatewaySpec) 
         let message = format!("{field}.port: {} has both HTTP and HTTPS listeners", spec.port);
         return Some(Problem::new(Reason::ProtocolConflict, message));
     }
-    if spec.protocol == "HTTPS" && !gateway.tls["frontend"].is_null() {
+    if spec.protocol == "HTTPS" && gateway.tls.as_ref().is_some_and(|tls| !tls.frontend.is_null()) {
         // `tls.frontend` asks for client certificates. Serving the listener without that check would let anyone in.
         return Some(unsupported(Reason::UnsupportedValue, "spec.tls.frontend"));
+    }
+    if !matches!(spec.tls.mode.as_deref(), None | Some("" | "Terminate")) {
+        return Some(Problem::new(Reason::UnsupportedValue, format!("{field}.tls.mode: must be Terminate")));
+    }
+    if let Some(rest) = unknown.after(field).next() {
+        return Some(Problem::new(Reason::UnsupportedValue, unknown::refusal(&format!("{field}{rest}"))));
     }
     let error = hostname(spec).err()?;
     Some(Problem::new(Reason::UnsupportedValue, format!("{field}.hostname: {error}")))

@@ -1,6 +1,7 @@
 //! Attaches an HTTPRoute or GRPCRoute to the listeners of its parents.
 
-use super::api::{Object, Reference, RouteSpec};
+use super::api::{self, Object, Reference, RouteSpec};
+use super::unknown::{self, Decoded};
 use super::{Gateway, Listener, rule};
 use crate::annotations::own;
 use crate::id::{Id, Kind};
@@ -14,6 +15,7 @@ use kube_api::names;
 use routes::Host;
 use routes::guards::Guards;
 use routes::host::covers as covers_host;
+use routes::pattern::PatternBudget;
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -31,11 +33,11 @@ pub struct RouteInfo {
 }
 
 impl Entry for RouteInfo {
-    type Object = Object<RouteSpec>;
+    type Object = Decoded<RouteSpec>;
     const OPTIONAL: bool = true;
 
-    fn new(name: Name, route: Self::Object, previous: Option<&RouteInfo>) -> RouteInfo {
-        let Object { kind, metadata, spec, status } = route;
+    fn new(name: Name, Decoded { object, unknown }: Self::Object, previous: Option<&RouteInfo>) -> RouteInfo {
+        let Object { kind, metadata, spec, status } = object;
         let kind = if kind == Kind::GrpcRoute.name() { Kind::GrpcRoute } else { Kind::HttpRoute };
         let id = kind.id(&name);
         let mut template = Template::new(&id);
@@ -47,9 +49,19 @@ impl Entry for RouteInfo {
             Ok(guards) => (Some(Arc::new(guards)), None),
             Err(problem) => (Some(Guards::closed()), Some(problem)),
         };
+        let mut not_understood = unknown.outside("spec.rules[").map(unknown::refusal);
+        if api::is_on(spec.use_default_gateways.as_deref()) {
+            not_understood = Some("spec.useDefaultGateways: is not supported".to_owned());
+        }
+        let guards = if not_understood.is_some() { Some(Guards::closed()) } else { guards };
+        let not_understood = not_understood.map(|message| Problem::new(Reason::UnsupportedValue, message));
+        let patterns = &mut PatternBudget::default();
         for (index, source) in spec.rules.iter().enumerate() {
             let field = format!("spec.rules[{index}]");
-            if let Err(error) = rule::add(&mut template, &id, &field, source, guards.as_ref()) {
+            let prefix = format!("{field}.");
+            let unknown = Vec::from_iter(unknown.after(&prefix));
+            let written = rule::Written { field: &field, source, unknown: &unknown };
+            if let Err(error) = rule::add(&mut template, &id, written, guards.as_ref(), patterns) {
                 invalid.push(Problem::new(Reason::UnsupportedValue, error).at(&field));
             }
         }
@@ -76,7 +88,7 @@ impl Entry for RouteInfo {
             rejected,
             hosts: hosts.unwrap_or_default(),
             template,
-            invalid: guards_problem.into_iter().chain(invalid).collect(),
+            invalid: not_understood.into_iter().chain(guards_problem).chain(invalid).collect(),
             warnings: misplaced.into_iter().chain(own::unknown(&annotations)).collect(),
         }
     }

@@ -1,6 +1,6 @@
 //! Parses one rule of an HTTPRoute or GRPCRoute.
 
-use super::{api, sessions};
+use super::{api, sessions, unknown};
 use crate::backend_ref::{BackendProtocol, BackendRef, Parsed};
 use crate::id::{Id, Kind};
 use crate::template::{Template, WrittenBackend};
@@ -9,11 +9,10 @@ use http::{HeaderName, HeaderValue, StatusCode};
 use kube_api::resource::spec::PortRef;
 use routes::guards::Guards;
 use routes::guards::cors::{AllowedOrigins, Cors, Wildcard};
-use routes::pattern::{Pattern, Subject};
+use routes::pattern::{Pattern, PatternBudget, Subject};
 use routes::rule::{Match, Rule};
 use routes::text::List;
 use routes::{Filters, HeaderChanges, PathMatch, PathRewrite, Redirect};
-use serde_json::Value;
 use std::collections::HashSet;
 use std::str::FromStr;
 use std::sync::Arc;
@@ -21,30 +20,53 @@ use std::time::Duration;
 
 const REGEX: &str = "RegularExpression";
 
+/// A rule in its object.
+pub(super) struct Written<'a> {
+    pub(super) field: &'a str,
+    pub(super) source: &'a api::Rule,
+    /// The paths of its unknown fields, such as `filters[0].jwt`.
+    pub(super) unknown: &'a [&'a str],
+}
+
 /// Adds the rule to the template. Even on an error a stand-in may be added, because passing the requests to another
 /// rule could skip an access check:
 ///
 /// - If a match is invalid and the rule may control access, a wider rule refuses the requests.
 /// - If only the *action*, which is everything but the matches, is unsupported, the requests get 500.
+///
+/// An unknown field of a match makes that match invalid. Any other may control access, and closes the rule.
 pub(super) fn add(
     template: &mut Template,
     id: &Id,
-    field: &str,
-    source: &api::Rule,
+    Written { field, source, unknown }: Written<'_>,
     guards: Option<&Arc<Guards>>,
+    budget: &mut PatternBudget,
 ) -> Result<(), String> {
+    let (unknown_in_matches, unknown_in_action): (Vec<&str>, Vec<&str>) =
+        unknown.iter().partition(|path| path.starts_with("matches["));
     let has_extension = has_filter(source, "ExtensionRef");
-    let may_control_access =
-        has_extension || has_filter(source, "ExternalAuth") || guards.is_some_and(|guards| guards.controls_access());
-    let matches = match source.matches.iter().map(parse_match).collect::<Result<Vec<Match>, String>>() {
+    let may_control_access = has_extension
+        || has_filter(source, "ExternalAuth")
+        || !unknown_in_action.is_empty()
+        || guards.is_some_and(|guards| guards.controls_access());
+    let matches = match unknown_in_matches.first() {
+        Some(path) => Err(unknown::refusal(path)),
+        None => source.matches.iter().map(|source| parse_match(source, budget)).collect(),
+    };
+    let matches: Vec<Match> = match matches {
         Ok(matches) => matches,
         Err(error) => {
             if may_control_access {
-                template.push(Rule::closed(source.matches.iter().map(covering).collect()), Vec::new())?;
+                let wider = source.matches.iter().map(|source| covering(source, budget)).collect();
+                template.push(Rule::closed(wider), Vec::new())?;
             }
             return Err(error);
         }
     };
+    if let Some(path) = unknown_in_action.first() {
+        template.push(Rule::closed(matches), Vec::new())?;
+        return Err(unknown::refusal(path));
+    }
     let without_action = Rule { matches, guards: guards.cloned(), ..Rule::default() };
     if has_extension {
         let problem = Problem::new(Reason::InvalidKind, "ExtensionRef filters are not supported");
@@ -64,10 +86,10 @@ fn has_filter(rule: &api::Rule, kind: &str) -> bool {
 }
 
 /// Returns a match that takes at least the requests that `source` was meant to, by leaving out what is invalid.
-fn covering(source: &api::Match) -> Match {
+fn covering(source: &api::Match, budget: &mut PatternBudget) -> Match {
     let by_path_and_method =
         api::Match { path: source.path.clone(), method: source.method.clone(), ..api::Match::default() };
-    if let Ok(valid) = parse_match(source).or_else(|_| parse_match(&by_path_and_method)) {
+    if let Ok(valid) = parse_match(source, budget).or_else(|_| parse_match(&by_path_and_method, budget)) {
         return valid;
     }
     Match::of_pattern(Pattern::covering(source.path.as_ref().map_or("/", |path| &path.value)))
@@ -75,9 +97,7 @@ fn covering(source: &api::Match) -> Match {
 
 /// Completes `rule` with the action of `source`, and adds it to the template.
 fn add_action(template: &mut Template, id: &Id, field: &str, source: &api::Rule, mut rule: Rule) -> Result<(), String> {
-    if !source.retry.is_null() {
-        return Err("retry is not supported".to_owned());
-    }
+    source.retry.iter().try_for_each(check_retry)?;
     if let Some(persistence) = &source.session_persistence {
         let sessions = sessions::parse(persistence, &format!("{id} {field}"), &rule.matches);
         rule.sessions = Some(Arc::new(sessions.map_err(|error| format!("sessionPersistence.{error}"))?));
@@ -99,12 +119,26 @@ fn add_action(template: &mut Template, id: &Id, field: &str, source: &api::Rule,
         let field = format!("{field}.backendRefs[{index}]");
         backends.push(WrittenBackend {
             field,
-            service: backend(id, &backend_ref.reference),
+            service: backend(id, &backend_ref.reference()),
             weight: backend_ref.weight.unwrap_or(1),
             filters,
         });
     }
     template.push(rule, backends)
+}
+
+/// Accepts what every rule does anyway: it retries at once after a failed connection, and never after a response.
+fn check_retry(retry: &api::Retry) -> Result<(), String> {
+    if retry.codes.as_ref().is_some_and(|codes| !codes.is_empty()) {
+        return Err("retry.codes: is not supported, because a request that got a response is never retried".to_owned());
+    }
+    if timeout("retry.backoff", &retry.backoff)?.is_some_and(|backoff| !backoff.is_zero()) {
+        return Err("retry.backoff: is not supported".to_owned());
+    }
+    if retry.attempts == Some(0) {
+        return Err("retry.attempts: must not be 0, because an idempotent request is always retried once".to_owned());
+    }
+    Ok(())
 }
 
 fn backend(route: &Id, reference: &api::Reference) -> Parsed {
@@ -116,24 +150,23 @@ fn backend(route: &Id, reference: &api::Reference) -> Parsed {
     Ok(BackendRef::new(reference.name_from(&route.name), port, protocol))
 }
 
-fn parse_match(source: &api::Match) -> Result<Match, String> {
+fn parse_match(source: &api::Match, budget: &mut PatternBudget) -> Result<Match, String> {
     let mut result = Match::default();
     let mut patterns = Vec::new();
     if let Some(api::Pair { r#type, value, .. }) = &source.path {
         match r#type.as_deref() {
             None | Some("PathPrefix") => result.path = PathMatch::Prefix(value.as_str().into()),
-            other => match pattern("matches.path", other, value)? {
+            other => match pattern("matches.path", other, value, budget)? {
                 Some(pattern) => patterns.push((Subject::Path, pattern)),
                 None => result.path = PathMatch::Exact(value.as_str().into()),
             },
         }
     }
     match &source.method {
-        Value::Null => {}
-        Value::String(method) => result.method = Some(parse("matches.method", method)?),
-        // A GRPCRoute's `method` is an object, and stands for the path.
-        grpc => {
-            let by_method = grpc_path(grpc)?;
+        None => {}
+        Some(api::Method::Http(method)) => result.method = Some(parse("matches.method", method)?),
+        Some(api::Method::Grpc(method)) => {
+            let by_method = grpc_path(method, budget)?;
             result.path = by_method.path;
             patterns = by_method.patterns.to_vec();
         }
@@ -142,13 +175,13 @@ fn parse_match(source: &api::Match) -> Result<Match, String> {
     let mut names = HashSet::new();
     for pair in source.headers.iter().filter(|pair| names.insert(pair.name.to_ascii_lowercase())) {
         let name: HeaderName = parse("matches.headers", &pair.name)?;
-        match pattern("matches.headers", pair.r#type.as_deref(), &pair.value)? {
+        match pattern("matches.headers", pair.r#type.as_deref(), &pair.value, budget)? {
             Some(pattern) => patterns.push((Subject::Header(name), pattern)),
             None => result.headers.push((name, parse("matches.headers", &pair.value)?)),
         }
     }
     for pair in &source.query_params {
-        match pattern("matches.queryParams", pair.r#type.as_deref(), &pair.value)? {
+        match pattern("matches.queryParams", pair.r#type.as_deref(), &pair.value, budget)? {
             Some(pattern) => patterns.push((Subject::Query(pair.name.as_str().into()), pattern)),
             None => result.query.push((pair.name.as_str().into(), pair.value.as_str().into())),
         }
@@ -160,10 +193,10 @@ fn parse_match(source: &api::Match) -> Result<Match, String> {
 }
 
 /// Converts a GRPCRoute's `method` to a match of the path `/SERVICE/METHOD`.
-fn grpc_path(source: &Value) -> Result<Match, String> {
-    let service = source["service"].as_str();
-    let method = source["method"].as_str();
-    let is_exact = match source["type"].as_str() {
+fn grpc_path(source: &api::GrpcMethod, budget: &mut PatternBudget) -> Result<Match, String> {
+    let service = source.service.as_deref();
+    let method = source.method.as_deref();
+    let is_exact = match source.r#type.as_deref() {
         None | Some("Exact") => true,
         Some(REGEX) => false,
         Some(other) => return Err(format!("matches.method: type {other} is not supported")),
@@ -181,15 +214,20 @@ fn grpc_path(source: &Value) -> Result<Match, String> {
         Some(text) => format!("(?:{})", text.trim_start_matches('^').trim_end_matches('$')),
         None => "[^/]+".to_owned(),
     };
-    let pattern = Pattern::whole(&format!("/{}/{}", segment(service), segment(method)));
+    let pattern = budget.compile(|| Pattern::whole(&format!("/{}/{}", segment(service), segment(method))));
     pattern.map(Match::of_pattern).map_err(|error| format!("matches.method: {error}"))
 }
 
 /// `None` for an exact match.
-fn pattern(field: &str, r#type: Option<&str>, text: &str) -> Result<Option<Pattern>, String> {
+fn pattern(
+    field: &str,
+    r#type: Option<&str>,
+    text: &str,
+    budget: &mut PatternBudget,
+) -> Result<Option<Pattern>, String> {
     match r#type {
         None | Some("Exact") => Ok(None),
-        Some(REGEX) => Pattern::whole(text).map(Some).map_err(|error| format!("{field}: {error}")),
+        Some(REGEX) => budget.compile(|| Pattern::whole(text)).map(Some).map_err(|error| format!("{field}: {error}")),
         Some(other) => Err(format!("{field}: type {other} is not supported")),
     }
 }

@@ -37,7 +37,8 @@ fn max_age(source: &SessionPersistence) -> Result<Option<u64>, String> {
         return Err("idleTimeout is not supported".to_owned());
     }
     let Some(text) = &source.absolute_timeout else { return Ok(None) };
-    if source.cookie_config["lifetimeType"] != "Permanent" {
+    let lifetime_type = source.cookie_config.as_ref().and_then(|config| config.lifetime_type.as_deref());
+    if lifetime_type != Some("Permanent") {
         return Err("absoluteTimeout is supported only with cookieConfig.lifetimeType Permanent".to_owned());
     }
     let timeout = model::duration::parse(text).map_err(|_| format!("absoluteTimeout: {text:?} is not a duration"))?;

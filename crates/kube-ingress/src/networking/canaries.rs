@@ -1,6 +1,7 @@
 //! Gives the canaries of a host their share of its main rules.
 
 use super::IngressInfo;
+use super::host_facts::HostFacts;
 use crate::annotations::Annotations;
 use crate::canary::Pairing;
 use crate::sources::Lookup;
@@ -15,15 +16,14 @@ use std::sync::Arc;
 /// Splits each rule of `route` with the oldest canary for its path. `main` is the Ingress that the route comes from.
 pub(super) fn split(
     main: &IngressInfo,
+    facts: &HostFacts,
     listener: &ListenerId,
     host: &Host,
     route: &mut Arc<Route>,
     lookup: &mut Lookup<'_>,
     result: &mut Translation,
 ) {
-    let mut peers = lookup.influential_ingresses(host);
-    peers.retain(|peer| peer.shares_namespace(&main.id));
-    peers.sort_by(|a, b| a.precedence().cmp(&b.precedence()));
+    let peers = facts.canaries_for(&main.id, route.rules.iter().map(|rule| rule.matches[0].path_text()));
     let mut paired_paths = BTreeSet::new();
     for peer in &peers {
         let Some(canary) = &peer.annotations().canary else { continue };

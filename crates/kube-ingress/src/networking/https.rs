@@ -7,7 +7,7 @@ use super::IngressInfo;
 use super::neighbours::Neighbours;
 use crate::annotations::ACME;
 use crate::hosts::covering;
-use crate::sources::Lookup;
+use crate::sources::{Lookup, tls_key};
 use crate::{Problem, Reason, Translation};
 use routes::Host;
 use routes::guards::{Guards, HttpsRedirect};
@@ -73,8 +73,8 @@ fn has_tls_section(own: &IngressInfo, host: &Host, lookup: &mut Lookup<'_>) -> b
     if own.has_tls_section() {
         return true;
     }
-    let reserves_hosts = lookup.sources.options.reserves_hosts;
-    let mut peers = covering(host).flat_map(|host| lookup.ingresses_with_tls(&host));
-    // A canary's section does not count, nor does another namespace's if hosts are reserved.
-    peers.any(|peer| peer.annotations().canary.is_none() && (!reserves_hosts || peer.shares_namespace(&own.id)))
+    covering(host).any(|host| {
+        lookup.depend_on_ingresses(tls_key(&host));
+        lookup.host(&host, own).server_of(own).has_tls_section
+    })
 }

@@ -1,9 +1,10 @@
 //! Translates a `networking.k8s.io/v1` Ingress.
 //!
 //! [`spec`] parses one Ingress by itself. ingress-nginx merges all Ingresses of a host, which we call [`neighbours`],
-//! so [`paths`], [`https`] and [`canaries`] then adjust each route to the neighbours.
+//! so [`paths`], [`https`] and [`canaries`] then adjust each route to the [`host_facts`].
 
 mod canaries;
+pub(crate) mod host_facts;
 mod https;
 mod neighbours;
 mod paths;
@@ -13,6 +14,7 @@ use crate::annotations::Annotations;
 use crate::id::{Id, Kind};
 use crate::sources::{Lookup, influential_key, ingresses_key, tls_key};
 use crate::{ListenerId, Origin, Placement, Problem, TlsHost, Translation, users};
+use host_facts::HostFacts;
 use k8s_openapi::api::networking::v1::{Ingress, IngressSpec};
 use kube::ResourceExt;
 use kube_api::cache::{Entry, Key};
@@ -22,6 +24,7 @@ use neighbours::Neighbours;
 use paths::Fitter;
 use routes::Host;
 use routes::guards::Guards;
+use routes::pattern::PatternBudget;
 use routes::rule::Route;
 use serde_json::json;
 use spec::{HostRules, Parser, PathType, Spec, TlsEntry};
@@ -116,10 +119,6 @@ impl IngressInfo {
         self.spec.as_ref().is_some_and(|spec| !spec.tls.is_empty())
     }
 
-    fn shares_namespace(&self, other: &Id) -> bool {
-        self.id.name.namespace == other.name.namespace
-    }
-
     pub(super) fn translate(&self, lookup: &mut Lookup<'_>) -> Translation {
         let mut result =
             Translation { origin: self.origin.clone(), influence: self.keys().into(), ..Translation::default() };
@@ -129,6 +128,7 @@ impl IngressInfo {
         }
         result.invalid.extend_from_slice(&spec.invalid);
         result.served.is_catch_all = spec.is_catch_all();
+        let patterns = &mut PatternBudget::default();
         for rules in &spec.routes {
             let route = rules.template.resolve(&self.id, lookup, &mut result);
             // A canary has no routes of its own. Its main Ingress takes its backends.
@@ -137,7 +137,7 @@ impl IngressInfo {
                 continue;
             }
             for host in &rules.hosts {
-                let route = self.adjust_to_neighbours(rules, host, route.clone(), lookup, &mut result);
+                let route = self.adjust_to_neighbours(rules, host, route.clone(), patterns, lookup, &mut result);
                 result.served.placements.push(Placement {
                     listener: rules.listener.clone(),
                     host: host.clone(),
@@ -182,12 +182,13 @@ impl IngressInfo {
         rules: &HostRules,
         host: &Host,
         mut route: Arc<Route>,
+        patterns: &mut PatternBudget,
         lookup: &mut Lookup<'_>,
         result: &mut Translation,
     ) -> Arc<Route> {
         let neighbours = Neighbours::new(self, host, lookup);
         if rules.listener == ListenerId::Ingress {
-            let mut fitter = Fitter::new(self.annotations(), &neighbours);
+            let mut fitter = Fitter::new(self.annotations(), &neighbours, patterns);
             let fitted = fitter.fit(&route.rules, &rules.types);
             if fitted != route.rules {
                 Arc::make_mut(&mut route).rules = fitted;
@@ -195,30 +196,25 @@ impl IngressInfo {
             result.warnings.append(&mut fitter.problems);
         }
         https::set_redirects(self, host, &neighbours, &mut route, lookup, result);
-        self.apply_host_settings(host, &mut route, lookup, result);
+        self.apply_host_settings(&neighbours.facts, &mut route, result);
         // Canaries come last, because their rules are copies of the finished main rules.
-        canaries::split(self, &rules.listener, host, &mut route, lookup, result);
+        canaries::split(self, &neighbours.facts, &rules.listener, host, &mut route, lookup, result);
         route
     }
 
     /// Applies the host's server snippet, and closes the route if another Ingress closes the whole host.
-    fn apply_host_settings(
-        &self,
-        host: &Host,
-        route: &mut Arc<Route>,
-        lookup: &mut Lookup<'_>,
-        result: &mut Translation,
-    ) {
-        let authorities = self.host_authorities(host, lookup);
+    fn apply_host_settings(&self, facts: &HostFacts, route: &mut Arc<Route>, result: &mut Translation) {
         // ingress-nginx uses only a host's first server snippet.
-        if let Some(snippet) = authorities.iter().find_map(|peer| peer.annotations().snippets.server.as_ref()) {
+        if let Some(snippet) =
+            facts.server_snippets.over(self).and_then(|peer| peer.annotations().snippets.server.as_ref())
+        {
             for rule in &mut Arc::make_mut(route).rules {
                 snippet.pass_down(&self.annotations().snippets.location, rule);
             }
         }
         // An Ingress that closes its hosts is closed already, for a reason of its own.
         if !self.annotations().closes_hosts
-            && let Some(other) = authorities.iter().find(|peer| peer.annotations().closes_hosts)
+            && let Some(other) = facts.closers.over(self)
         {
             let cause = "it has an access check for the whole host, which is not supported";
             result.invalid.insert(0, Problem::closing(&other.id.to_string(), cause));
@@ -227,15 +223,5 @@ impl IngressInfo {
                 rule.guards = Some(closed.clone());
             }
         }
-    }
-
-    /// Returns the Ingresses whose settings for the whole host apply to this one, oldest first. A newer Ingress of
-    /// another namespace is not among them, so that it cannot take the host down.
-    fn host_authorities(&self, host: &Host, lookup: &mut Lookup<'_>) -> Vec<Arc<IngressInfo>> {
-        let mut peers = lookup.influential_ingresses(host);
-        peers.retain(|peer| peer.shares_namespace(&self.id) || peer.origin.created <= self.origin.created);
-        peers.retain(|peer| peer.annotations().canary.is_none() && peer.has_rules_at(&ListenerId::Ingress, host));
-        peers.sort_by(|a, b| a.precedence().cmp(&b.precedence()));
-        peers
     }
 }

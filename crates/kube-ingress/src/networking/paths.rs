@@ -27,9 +27,8 @@ use crate::annotations::Annotations;
 use crate::{Problem, Reason};
 use http::StatusCode;
 use routes::PathMatch;
-use routes::pattern::Pattern;
+use routes::pattern::{Pattern, PatternBudget};
 use routes::rule::{Match, Rewrite, Rule};
-use std::collections::HashSet;
 use std::sync::Arc;
 
 pub(super) struct Fitter<'a> {
@@ -37,16 +36,18 @@ pub(super) struct Fitter<'a> {
     neighbours: &'a Neighbours<'a>,
     /// The host has an access check, and its paths may be regular expressions in ingress-nginx.
     is_ambiguous: bool,
-    /// The `Exact` paths of all Ingresses of an ambiguous host.
-    exact_paths: HashSet<&'a str>,
+    patterns: &'a mut PatternBudget,
     pub(super) problems: Vec<Problem>,
 }
 
 impl<'a> Fitter<'a> {
-    pub(super) fn new(annotations: &'a Annotations, neighbours: &'a Neighbours<'a>) -> Fitter<'a> {
+    pub(super) fn new(
+        annotations: &'a Annotations,
+        neighbours: &'a Neighbours<'a>,
+        patterns: &'a mut PatternBudget,
+    ) -> Fitter<'a> {
         let is_ambiguous = neighbours.has_check() && neighbours.may_be_regex_in_nginx();
-        let exact_paths = if is_ambiguous { neighbours.exact_paths() } else { HashSet::new() };
-        Fitter { annotations, neighbours, is_ambiguous, exact_paths, problems: Vec::new() }
+        Fitter { annotations, neighbours, is_ambiguous, patterns, problems: Vec::new() }
     }
 
     /// Returns the rules to serve. Each of `rules` has one match, whose `pathType` is at the same index of `types`.
@@ -82,9 +83,15 @@ impl<'a> Fitter<'a> {
         }
 
         let is_only_below = self.yields_to_exact(text, kind);
-        let Some(wide) = as_in_nginx(text, is_only_below) else {
+        let wide = match self.patterns.compile(|| as_in_nginx(text, is_only_below)) {
+            Ok(wide) => Match::of_pattern(wide),
+            Err(error) if self.patterns.is_spent() => {
+                self.problems
+                    .push(Problem::new(Reason::PathDiffers, format!("{text}: {error}; a wider path is guarded")));
+                return vec![written, Match::of_pattern(Pattern::covering(text))];
+            }
             // The text is no valid expression, so the written reading is its only one.
-            return vec![written];
+            Err(_) => return vec![written],
         };
         if written.path_pattern().is_some() {
             // The parser has read the text as an expression too, so there is no literal reading to guard.
@@ -166,26 +173,25 @@ impl<'a> Fitter<'a> {
 
     /// True for a prefix that leaves the path itself to an Exact rule, and keeps only what is below it.
     fn yields_to_exact(&self, text: &str, kind: PathType) -> bool {
-        kind == PathType::Prefix && self.exact_paths.contains(text)
+        kind == PathType::Prefix && self.neighbours.has_exact(text)
     }
 
     /// Warns of a path that ingress-nginx reads otherwise, unless the route has a warning already. `ours` says how
     /// Zeroscale reads the path.
     fn note_difference(&mut self, text: &str, ours: &str) {
-        let Some(source) = self.neighbours.regex_sources().next() else { return };
+        let Some(source) = self.neighbours.regex_source() else { return };
         if self.problems.is_empty() {
-            let theirs = format!("ingress-nginx reads {text} as a regular expression, because of {}", source.id);
+            let theirs = format!("ingress-nginx reads {text} as a regular expression, because of {source}");
             self.problems.push(Problem::new(Reason::PathDiffers, format!("{theirs}; Zeroscale {ours}")));
         }
     }
 }
 
 /// Returns ingress-nginx's reading of `text`: a regular expression that ignores case and is open at the end. With
-/// `is_only_below` it leaves out the path itself. Returns `None` if `text` is no valid expression.
-fn as_in_nginx(text: &str, is_only_below: bool) -> Option<Match> {
+/// `is_only_below` it leaves out the path itself.
+fn as_in_nginx(text: &str, is_only_below: bool) -> Result<Pattern, String> {
     let slash = if is_only_below && !text.ends_with('/') { "/" } else { "" };
-    let pattern = Pattern::ranked_as(text, &format!("(?i){text}{slash}")).ok()?;
-    Some(Match::of_pattern(pattern))
+    Pattern::ranked_as(text, &format!("(?i){text}{slash}"))
 }
 
 /// Whether the path has no operator of regular expressions. A dot is common in plain paths, so it does not count.

@@ -10,7 +10,7 @@ use kube_api::name::Name;
 use kube_api::resource::spec::PortRef;
 use routes::guards::Guards;
 use routes::host::covers as covers_host;
-use routes::pattern::Pattern;
+use routes::pattern::{Pattern, PatternBudget};
 use routes::rule::{Match, Rule};
 use routes::{Host, PathMatch};
 use std::collections::BTreeSet;
@@ -82,6 +82,7 @@ pub(super) struct Parser<'a> {
     /// The hosts on which some Ingress of the namespace asks for regular expressions. As in ingress-nginx, that applies
     /// to the paths of the host's other ingress-nginx Ingresses too.
     regex_hosts: &'a BTreeSet<Host>,
+    patterns: PatternBudget,
     spec: Spec,
 }
 
@@ -92,7 +93,7 @@ impl<'a> Parser<'a> {
         guards: Option<Arc<Guards>>,
         regex_hosts: &'a BTreeSet<Host>,
     ) -> Self {
-        Parser { id, annotations, guards, regex_hosts, spec: Spec::default() }
+        Parser { id, annotations, guards, regex_hosts, patterns: PatternBudget::default(), spec: Spec::default() }
     }
 
     pub(super) fn parse(mut self, source: &IngressSpec) -> Spec {
@@ -173,7 +174,8 @@ impl<'a> Parser<'a> {
             return Ok(Match::of_pattern(Pattern::covering(text)));
         }
         if self.annotations.asks_for_regex(text) || (*is_nginx && self.regex_hosts.contains(host)) {
-            return Pattern::start(text).map(Match::of_pattern).map_err(|error| format!("path: {error}"));
+            let pattern = self.patterns.compile(|| Pattern::start(text));
+            return pattern.map(Match::of_pattern).map_err(|error| format!("path: {error}"));
         }
         if text.contains(['*', '(', '[', '|']) {
             let message = format!(

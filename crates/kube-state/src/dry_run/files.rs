@@ -14,16 +14,20 @@ use kube_ingress::objects::NamespaceInfo;
 use kube_watch::cluster::scaled::Scaled;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+use std::collections::HashMap;
 
 /// The objects in the files, each with its name.
 pub(super) struct Files {
     objects: Vec<(Name, Value)>,
+    /// The positions of the objects with each name.
+    by_name: HashMap<Name, Vec<usize>>,
 }
 
 impl Files {
     /// Adds the API server's defaults to the objects. An object without a namespace gets `default_namespace`.
     pub(super) fn new(objects: Vec<Value>, default_namespace: &str) -> Files {
         let mut named = Vec::new();
+        let mut by_name = HashMap::<_, Vec<_>>::new();
         for mut object in objects {
             if !object["metadata"].is_object() {
                 continue;
@@ -33,9 +37,10 @@ impl Files {
             let namespace = metadata["namespace"].as_str().unwrap_or(default_namespace).to_owned();
             let name = Name::new(namespace.as_str(), metadata["name"].as_str().unwrap_or_default());
             metadata["namespace"] = namespace.into();
+            by_name.entry(name.clone()).or_default().push(named.len());
             named.push((name, object));
         }
-        Files { objects: named }
+        Files { objects: named, by_name }
     }
 
     /// Returns each ScaledService, or the reason why the API server would refuse it.
@@ -66,7 +71,8 @@ impl Files {
         let mut kinds = context.caches.workloads.iter().map(|(resource, _)| resource);
         let resource = kinds.find(|kind| kind.kind == target.kind && kind.api_version == target.api_version)?;
         let wanted = Name::new(scaled.name.namespace.clone(), target.name.as_str());
-        let (_, workload) = self.of_kind(&target.kind).find(|(name, _)| **name == wanted)?;
+        let mut named = self.by_name.get(&wanted)?.iter().map(|position| &self.objects[*position].1);
+        let workload = named.find(|object| object["kind"] == target.kind && !is_of_knative(object))?;
         let selector: LabelSelector = decode(&workload["spec"]["selector"]).ok()?;
         let selector = Selector::try_from(selector).ok()?;
         let replicas = workload["spec"]["replicas"].as_i64().unwrap_or(1);

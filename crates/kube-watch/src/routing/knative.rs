@@ -91,7 +91,7 @@ async fn publish(sources: &Arc<Sources>, Links { snapshots, routes, applied, sta
 
 impl Publisher {
     pub(super) fn set_revisions(&mut self, snapshot: &Snapshot) {
-        let known = &mut self.local.revisions;
+        let known = &mut Arc::make_mut(&mut self.local).revisions;
         let changes = &self.sources.changes;
         known
             .extract_if(|name| !snapshot.revisions.contains_key(name))

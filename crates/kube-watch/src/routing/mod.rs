@@ -13,13 +13,14 @@ use crate::routing::forbidden::Forbidden;
 use kube_api::cache::Key;
 use kube_api::name::Name;
 use kube_ingress::backend::{Adoption, BackendRef};
-use kube_ingress::id::Kind;
+use kube_ingress::id::{Id, Kind};
 use kube_ingress::sources::{Local, Lookup, Sources, Tracked};
 use kube_ingress::table::{Table, Update};
 use model::service::Snapshot;
-use routes::config::RouteConfig;
-use std::collections::{HashMap, HashSet};
+use routes::config::{Port, RouteConfig};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::net::{IpAddr, SocketAddr};
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Instant;
 use tokio::sync::watch;
@@ -49,7 +50,8 @@ pub(super) struct Publisher {
     /// The routes are KIngresses, which have ports of their own.
     knative: bool,
     pub(super) table: Table,
-    pub(super) local: Local,
+    /// Shared only while a translation runs.
+    pub(super) local: Arc<Local>,
     /// The Service that each revision covers.
     covered: HashMap<Name, Name>,
     upstreams: HashMap<Arc<str>, Tracked<Arc<BackendRef>>>,
@@ -57,6 +59,33 @@ pub(super) struct Publisher {
     pub(super) lookups: dns::Lookups,
     /// A change copies it away from the published one.
     pub(super) config: Arc<RouteConfig>,
+}
+
+/// An update of the table, which can run on another thread.
+struct Job {
+    table: Table,
+    touched: HashSet<Id>,
+    sources: Arc<Sources>,
+    local: Arc<Local>,
+    /// `None` without an ingress.
+    ports: Option<fn(&Table, &Sources) -> BTreeMap<u16, Port>>,
+    is_first: bool,
+}
+
+struct Translated {
+    table: Table,
+    update: Update,
+    /// `None` if they are unchanged.
+    ports: Option<BTreeMap<u16, Port>>,
+}
+
+impl Job {
+    fn run(self) -> Translated {
+        let Job { mut table, touched, sources, local, ports, is_first } = self;
+        let update = table.apply(touched, &sources, Some(&local));
+        let ports = ports.filter(|_| update.rerouted || is_first).map(|ports| ports(&table, &sources));
+        Translated { table, update, ports }
+    }
 }
 
 impl Publisher {
@@ -95,14 +124,12 @@ impl Publisher {
             if self.ingress {
                 self.forbidden.set_reserved(Reserved::now(&cluster));
             }
-            self.update();
-            let is_complete = self.config.version > 0 || self.lookups.is_idle() && !self.table.awaits_secrets();
-            if is_complete && !Arc::ptr_eq(&self.config, &sender.borrow()) {
-                Arc::make_mut(&mut self.config).version += 1;
-                sender.send_replace(self.config.clone());
+            self.update_aside(&sender).await;
+            if self.config.version > 0 || self.lookups.is_idle() && !self.table.awaits_secrets() {
+                self.publish(&sender);
             }
-            // Batches changes under churn, so that this loop takes at most half of its thread.
-            sleep(began.elapsed()).await;
+            // Batches changes under churn, so that translating takes at most half of a core.
+            self.follow_endpoints_during(sleep(began.elapsed()), &sender).await;
             tokio::select! {
                 () = self.sources.changes.wait() => {}
                 () = changes.wait() => {}
@@ -111,6 +138,67 @@ impl Publisher {
                 Some((host, addresses)) = self.lookups.next() => self.set_addresses(host, addresses),
                 _ = refresh.tick(), if self.lookups.is_idle() && !self.local.addresses.is_empty() => self.refresh(),
             }
+        }
+    }
+
+    fn publish(&mut self, sender: &watch::Sender<Arc<RouteConfig>>) {
+        if !Arc::ptr_eq(&self.config, &sender.borrow()) {
+            Arc::make_mut(&mut self.config).version += 1;
+            sender.send_replace(self.config.clone());
+        }
+    }
+
+    /// Like [`Publisher::update`], but translates on another thread, so that no endpoint waits for a route.
+    async fn update_aside(&mut self, sender: &watch::Sender<Arc<RouteConfig>>) {
+        if !self.ingress {
+            self.update();
+            return;
+        }
+        let job = self.job();
+        self.publish_endpoints(&job.touched, sender);
+        let translating = tokio::task::spawn_blocking(|| job.run());
+        match self.follow_endpoints_during(translating, sender).await {
+            Ok(translated) => _ = self.finish(translated),
+            Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
+            Err(_shutting_down) => std::future::pending().await,
+        }
+    }
+
+    /// Publishes changes of endpoints until `work` ends. All changes stay pending for the table.
+    async fn follow_endpoints_during<T>(
+        &mut self,
+        work: impl Future<Output = T>,
+        sender: &watch::Sender<Arc<RouteConfig>>,
+    ) -> T {
+        let mut work = pin!(work);
+        let changes = self.sources.changes.clone();
+        let mut taken = HashSet::new();
+        let result = loop {
+            tokio::select! {
+                biased;
+                result = &mut work => break result,
+                () = changes.wait() => {}
+            }
+            let began = Instant::now();
+            let touched = changes.take();
+            self.publish_endpoints(&touched, sender);
+            taken.extend(touched);
+            sleep(began.elapsed()).await;
+        };
+        taken.iter().for_each(|id| changes.add(id));
+        result
+    }
+
+    /// Publishes the touched endpoints ahead of the routes. Those of a scaled Service are left out, because its routes
+    /// and its endpoints must change together when it is adopted or handed back.
+    fn publish_endpoints(&mut self, touched: &HashSet<Id>, sender: &watch::Sender<Arc<RouteConfig>>) {
+        let is_plain = |name| !self.local.covers.contains_key(name) && !self.sources.has_our_slice(name);
+        let slices = touched.iter().filter(|id| id.kind == Kind::EndpointSlice && is_plain(&id.name));
+        let keys = BTreeSet::from_iter(slices.map(|id| id.kind.key(&id.name)));
+        if self.config.version > 0 && !keys.is_empty() {
+            let stale = self.upstreams.values().filter(|old| old.is_stale(&keys));
+            self.read_upstreams(stale.map(|old| old.value.clone()).collect());
+            self.publish(sender);
         }
     }
 
@@ -133,7 +221,7 @@ impl Publisher {
                 Adoption { revision: name.clone(), port: route.port.name.clone(), target_port: target, releasing };
             Some((Name::new(name.namespace.clone(), route.service.as_str()), adoption))
         });
-        let covers = &mut self.local.covers;
+        let covers = &mut Arc::make_mut(&mut self.local).covers;
         // Another ScaledService may have taken the Service since.
         let is_own = |service: &Name| covers.get(service).is_some_and(|adoption| adoption.revision == *name);
         let old = self.covered.remove(name).filter(is_own).and_then(|service| covers.remove_entry(&service));
@@ -149,27 +237,44 @@ impl Publisher {
         for service in self.sources.services.find(Key::new(&host)) {
             self.sources.changes.add(&Kind::Service.id(&service.name));
         }
-        let last = self.local.addresses.remove(&host);
-        self.local.addresses.insert(host, addresses.or(last).unwrap_or_default());
+        let known = &mut Arc::make_mut(&mut self.local).addresses;
+        let last = known.remove(&host);
+        known.insert(host, addresses.or(last).unwrap_or_default());
     }
 
     /// Looks up the names in use again, and forgets the others.
     pub(super) fn refresh(&mut self) {
         let services = self.upstreams.values().filter_map(|backend| self.sources.services.get(&backend.value.service));
         let used: HashSet<Arc<str>> = services.filter_map(|service| service.external_name.clone()).collect();
-        self.local.addresses.retain(|host, _| used.contains(host));
+        Arc::make_mut(&mut self.local).addresses.retain(|host, _| used.contains(host));
         used.into_iter().for_each(|host| self.lookups.start(host));
     }
 
     /// Returns whether the routes may have changed.
     pub(super) fn update(&mut self) -> bool {
-        let update = self.table.update(&self.sources, Some(&self.local));
-        if self.ingress && (update.rerouted || self.config.ports.is_empty()) {
-            let ports = if self.knative {
-                kube_ingress::knative::ports(&self.table)
-            } else {
-                self.table.ports(self.sources.options)
-            };
+        let translated = self.job().run();
+        self.finish(translated)
+    }
+
+    /// Takes the pending changes, and the table, which [`Publisher::finish`] puts back.
+    fn job(&mut self) -> Job {
+        let ports: fn(&Table, &Sources) -> _ = match self.knative {
+            true => |table, _| kube_ingress::knative::ports(table),
+            false => |table, sources| table.ports(sources.options),
+        };
+        Job {
+            table: std::mem::take(&mut self.table),
+            touched: self.sources.changes.take(),
+            sources: self.sources.clone(),
+            local: self.local.clone(),
+            ports: self.ingress.then_some(ports),
+            is_first: self.config.ports.is_empty(),
+        }
+    }
+
+    fn finish(&mut self, Translated { table, update, ports }: Translated) -> bool {
+        self.table = table;
+        if let Some(ports) = ports {
             let ports = ports.into_iter().map(|(number, port)| {
                 let same = self.config.ports.get(&number).filter(|old| ***old == port);
                 (number, same.cloned().unwrap_or_else(|| Arc::new(port)))
@@ -195,7 +300,11 @@ impl Publisher {
         due.extend(
             self.upstreams.values().filter(|old| all || old.is_stale(&update.keys)).map(|old| old.value.clone()),
         );
-        for backend in due {
+        self.read_upstreams(due);
+    }
+
+    fn read_upstreams(&mut self, backends: Vec<Arc<BackendRef>>) {
+        for backend in backends {
             let mut lookup = Lookup::new(&self.sources, Some(&self.local));
             let mut new = backend.upstream(&mut lookup);
             let refusal = |address: &SocketAddr| self.forbidden.refusal(&backend.service.namespace, *address);

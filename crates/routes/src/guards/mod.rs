@@ -202,7 +202,8 @@ impl ExternalAuth {
     pub fn new(url: &str) -> Result<ExternalAuth, String> {
         let (server, target) = match url.split_once("://") {
             _ if url.starts_with('/') => (AuthServer::SameHost, url),
-            None => return Err(format!("{url:?} must start with http://, https:// or /")),
+            // The URL is not quoted, because it may hold a password.
+            None => return Err("must start with http://, https:// or /".to_owned()),
             Some((scheme, rest)) => {
                 let (authority, target) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
                 (AuthServer::new(scheme, authority)?, target)

@@ -2,6 +2,7 @@
 
 use super::{Ours, real};
 use crate::support::{Response, encode, own_address};
+use http_proxy::message::trust::{Ranges, Trust};
 use kube_ingress::Options;
 use routes::rule::Sessions;
 use serde_json::{Value, json};
@@ -9,7 +10,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use tests::support::listen;
-use tests::support::wire::h1;
+use tests::support::wire::{dual, h1};
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, AsyncWriteExt, BufReader};
 
 /// Its host and its Service have its name.
@@ -235,6 +236,60 @@ async fn snippets_change_headers_as_in_a_real_nginx() {
     for (index, object) in objects.iter().enumerate() {
         for url in [200, 404].map(|status| format!("h{index}/{status}")) {
             assert_eq!(observe(to_ours, &url).await, observe(to_nginx, &url).await, "{}", object["metadata"]);
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_public_page_gets_the_routes_cookie() {
+    let ours = Ours::start().await;
+    let app = dual::app(|_| async { dual::Reply::ok("").with("cache-control", "public, max-age=60") }).await;
+    let objects = [ingress("web", &[("affinity", "cookie")])];
+    let connection = &mut ours.serve_objects(&objects, Options::default(), |_| vec![app]).await;
+    assert!(get(connection, "web/", &[]).await.header("set-cookie").starts_with("INGRESSCOOKIE="));
+}
+
+#[tokio::test]
+async fn a_snippets_headers_are_on_our_own_responses_but_make_no_error_cacheable() {
+    let ours = Ours::start().await;
+    let snippet = "more_set_headers 'X-A: 1' 'Cache-Control: max-age=60'; add_header X-B 2 always; add_header X-C 3; \
+                   proxy_hide_header Location;";
+    let auth = dual::app(|_| async {
+        let mut reply = dual::Reply::ok("");
+        *reply.head.status_mut() = http::StatusCode::UNAUTHORIZED;
+        reply
+    });
+    let auth_url = format!("http://{}/", auth.await);
+    for (annotation, status, of_success) in [
+        (("whitelist-source-range", "192.0.2.0/24"), 403, ""),
+        (("auth-url", &*auth_url), 401, ""),
+        (("force-ssl-redirect", "true"), 308, "3"),
+        (("proxy-buffering", "off"), 503, ""),
+    ] {
+        let mut web = ingress("web", &[annotation, ("configuration-snippet", snippet)]);
+        web["spec"]["tls"].take();
+        let connection = &mut ours.serve_objects(&[web], Options::default(), |_| Vec::new()).await;
+        let response = get(connection, "web/", &[]).await;
+        let headers = ["x-a", "x-b", "x-c"].map(|name| response.header(name));
+        assert_eq!((response.status, headers), (status, ["1", "2", of_success]), "{annotation:?}");
+        assert_eq!(response.header("cache-control") == "max-age=60", status != 503, "{annotation:?}");
+        assert_eq!(response.header("location").is_empty(), status != 308, "{annotation:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_snippet_can_reduce_x_forwarded_for_to_the_client() {
+    let ours = Ours::trusting(Trust { proxies: Ranges::loopback(), ..Trust::nobody() }).await;
+    for (value, expected) in
+        [("$remote_addr", "192.0.2.7"), ("$proxy_add_x_forwarded_for", "10.0.0.5, 192.0.2.7, 127.0.0.1")]
+    {
+        let snippet = format!("proxy_set_header X-Forwarded-For {value};");
+        let objects = [ingress("web", &[("configuration-snippet", &snippet)])];
+        let connection = &mut ours.serve_objects(&objects, Options::default(), |_| vec![ours.apps[0]]).await;
+        // The second request finds a pooled connection, and takes the fast path.
+        for _ in 0..2 {
+            let response = get(connection, "web/", &[("x-forwarded-for", "10.0.0.5, 192.0.2.7")]).await;
+            assert_eq!(response.seen("x-forwarded-for"), expected);
         }
     }
 }

@@ -69,9 +69,14 @@ struct Ours {
 
 impl Ours {
     async fn start() -> Ours {
+        Ours::trusting(Trust::nobody()).await
+    }
+
+    async fn trusting(trust: Trust) -> Ours {
         let address = SocketAddr::from((own_address(), 1997));
         let routes = watch::Sender::default();
         let mut config = Config::new("activator", Trust::nobody(), AuthServers::Anywhere);
+        config.ingress.trust = trust;
         config.routes = Some(Routes::new(routes.subscribe(), address.ip()));
         let activator = Activator::with_config(config, stats::link().0, watch::Sender::default());
         let shutdown = Shutdown::new();

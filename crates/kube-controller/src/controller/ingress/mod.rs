@@ -54,7 +54,15 @@ pub(super) async fn run(context: Arc<Context>, sources: Arc<Sources>) {
             () = sources.changes.wait() => false,
             () = std::future::ready(()), if has_backlog => false,
         };
-        let mut update = table.update(&sources, None);
+        // This thread also writes the scaled Services' endpoints, which must not wait for a route.
+        let shared = sources.clone();
+        let translating = tokio::task::spawn_blocking(move || (table.update(&shared, None), table));
+        let mut update;
+        (update, table) = match translating.await {
+            Ok(translated) => translated,
+            Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
+            Err(_shutting_down) => std::future::pending().await,
+        };
         if !context.is_leading() {
             writer = None;
         } else if writer.is_none() || writer_since.elapsed() > REPEAT_EVENTS {

@@ -27,7 +27,7 @@ fn to(service: &str) -> Value {
 /// The plain Service `web` without endpoints, and the h2c revision `web-1`.
 fn shop() -> Publisher {
     let mut shop = Publisher::for_knative(Arc::new(Sources { namespace: "system".into(), ..Sources::default() }));
-    shop.local.revisions.insert(name("shop/web-1"));
+    std::sync::Arc::make_mut(&mut shop.local).revisions.insert(name("shop/web-1"));
     put(&mut shop, Kind::Service, "shop/web", json!({"spec": {"ports": [{"port": 80}]}}));
     put(&mut shop, Kind::Service, "shop/web-1", json!({"spec": {"ports": [{"name": "http2", "port": 81}]}}));
     shop

@@ -1,6 +1,8 @@
 mod annotations;
 mod knative;
 mod moving;
+mod tenants;
+mod unknown;
 
 use super::Publisher;
 use crate::cluster::scaled::Scaled;

@@ -1,0 +1,63 @@
+//! What one namespace writes costs the others nothing.
+
+use super::annotations::{add, ingress, rules};
+use super::{endpoints, put, route, shop, slice};
+use kube_api::cache::Entry;
+use kube_ingress::id::Kind;
+use kube_ingress::objects::EndpointsInfo;
+use serde_json::json;
+
+const LARGE: &str = "[a-z0-9]{1,1000}";
+
+#[test]
+fn an_objects_patterns_are_bounded_and_an_access_check_beyond_the_bound_stays_closed() {
+    let mut shop = shop();
+    add(&mut shop, ingress("other/small", 1, &format!("shop.test/{LARGE}"), "use-regex=true"));
+    let guarded = "whitelist-source-range=192.0.2.0/24";
+    // The last one's paths become patterns only because of its neighbour.
+    for (annotations, kept) in [("use-regex=true", 128), (&format!("use-regex=true\n{guarded}"), 200), (guarded, 200)] {
+        let mut big = ingress("shop/big", 0, "shop.test/", annotations);
+        let paths = &mut big["spec"]["rules"][0]["http"]["paths"];
+        let numbered = |number| json!({"path": format!("/p{number}/{LARGE}"), "pathType": "Prefix", "backend": paths[0]["backend"]});
+        *paths = (0..200).map(numbered).collect();
+        add(&mut shop, big);
+        let result = format!(
+            "{:?}",
+            shop.table.route(&Kind::Ingress.id(&super::name("shop/big"))).map(|big| (&big.invalid, &big.warnings))
+        );
+        assert!(result.contains("limit of 32 MiB"), "{annotations}: {result:.500}");
+        let written = Vec::from_iter(rules(&shop, "big").into_iter().filter(|rule| !rule.is_default));
+        assert_eq!(written.len(), kept, "{annotations}");
+        assert!(kept < 200 || written.iter().all(|rule| rule.controls_access()), "{annotations}");
+        assert!(rules(&shop, "small")[0].matches[0].covers("/abc"));
+    }
+
+    let matches = vec![json!({"path": {"type": "RegularExpression", "value": format!("/{LARGE}")}}); 50];
+    put(&mut shop, Kind::HttpRoute, "shop/big", route(json!(vec![json!({"matches": matches}); 4])));
+    let big = shop.table.route(&Kind::HttpRoute.id(&super::name("shop/big"))).unwrap();
+    assert!(big.invalid.len() == 2 && big.invalid[0].message.contains("limit of 32 MiB"), "{:?}", big.invalid);
+}
+
+#[tokio::test]
+async fn endpoints_are_published_while_routes_are_being_translated() {
+    for (manager, is_published) in [("other", true), ("zeroscale.dev", false)] {
+        let mut shop = shop();
+        put(&mut shop, Kind::EndpointSlice, "shop/web-1", slice("other", "10.0.0.1"));
+        let (sender, published) = tokio::sync::watch::channel(Default::default());
+        shop.publish(&sender);
+        let sources = shop.sources.clone();
+        let translating = async {
+            let name = super::name("shop/web-1");
+            let entry =
+                EndpointsInfo::new(name.clone(), serde_json::from_value(slice(manager, "10.0.0.2")).unwrap(), None);
+            sources.slices.set(&name, Some(entry), |name, entry| sources.changed(Kind::EndpointSlice, name, entry));
+            // The publisher runs while this yields.
+            tokio::task::yield_now().await;
+            format!("{:?}", published.borrow().upstreams)
+        };
+        let meanwhile = shop.follow_endpoints_during(translating, &sender).await;
+        assert_eq!(meanwhile.contains("10.0.0.2"), is_published, "{meanwhile}");
+        shop.update_aside(&sender).await;
+        assert_eq!(endpoints(&shop), "[10.0.0.2:8080]");
+    }
+}
