@@ -86,8 +86,7 @@ fn evaluate(
     targets: &[&PortRef],
     selector: impl FnOnce() -> Labels,
 ) -> Access {
-    let policies = context.caches.policies.find(Key::namespace(&scaled.name.namespace));
-    if policies.is_empty() || targets.is_empty() {
+    if !context.caches.policies.has(Key::namespace(&scaled.name.namespace)) || targets.is_empty() {
         return Access { callers: vec![None; targets.len()], ..Access::default() };
     }
     let traits = |pod: &Arc<PodInfo>| PodTraits {
@@ -127,6 +126,8 @@ fn evaluate(
                 ..in_namespace(context, &context.cluster.namespace)
             }
         });
+    let labels = known.iter().map(|pod| &pod.labels).chain([&activator.labels]);
+    let policies = rules::concerning(&context.caches.policies, &scaled.name.namespace, labels);
     Access { last_pod, needs_pod, ..access::decide(&policies, &workload, &activator, &autoscaler) }
 }
 

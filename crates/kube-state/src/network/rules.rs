@@ -5,12 +5,13 @@ use k8s_openapi::api::networking::v1::{NetworkPolicy, NetworkPolicyPeer as Peer,
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::core::{Selector, SelectorExt};
-use kube_api::cache::{Entry, Key};
+use kube_api::cache::{Cache, Entry, Key};
 use kube_api::name::Name;
-use kube_api::names;
 use kube_api::resource::Labels;
-use std::collections::BTreeMap;
+use kube_api::{names, selector};
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::Arc;
 
 pub(super) const NAMESPACE_LABEL: &str = "kubernetes.io/metadata.name";
 
@@ -66,9 +67,32 @@ impl Entry for PolicyInfo {
         }
     }
 
+    /// Returns its namespace's key, and for [`concerning`] one for its own pods and one for each peer that they may call.
     fn keys(&self) -> Vec<Key> {
-        vec![Key::namespace(&self.name.namespace)]
+        let Name { namespace, name, .. } = &self.name;
+        let key = |pods: Option<&LabelSelector>| {
+            let labels = pods.and_then(|pods| pods.match_labels.as_ref());
+            Key::label(namespace, labels.and_then(|labels| selector::rarest(labels, name)))
+        };
+        let mut keys = vec![Key::namespace(namespace), key(Some(&self.pods))];
+        for rule in self.egress.iter().flatten() {
+            keys.extend(rule.peers.iter().map(|peer| key(peer.pod_selector.as_ref())));
+            keys.extend(rule.peers.is_empty().then(|| key(None)));
+        }
+        keys
     }
+}
+
+/// Returns, by name, at least those of a namespace's policies that apply to pods with these labels or allow calls to them.
+pub(super) fn concerning<'a>(
+    policies: &Cache<PolicyInfo>,
+    namespace: &str,
+    pods: impl Iterator<Item = &'a Labels>,
+) -> Vec<Arc<PolicyInfo>> {
+    let labels = pods.flatten().map(|(key, value)| Some((key.as_str(), value.as_str())));
+    let keys = BTreeSet::from_iter(labels.chain([None]).map(|label| Key::label(namespace, label)));
+    let found = keys.into_iter().flat_map(|key| policies.find(key));
+    BTreeMap::from_iter(found.map(|policy| (policy.name.clone(), policy))).into_values().collect()
 }
 
 pub(super) fn of_namespace(name: &str) -> LabelSelector {

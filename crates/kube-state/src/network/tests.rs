@@ -1,12 +1,13 @@
 //! Policies as people write them, for a workload `app: web` with the port `http`, 8080.
 
 use super::access::{self, Access, Workload};
-use super::rules::{NAMESPACE_LABEL, PolicyInfo, Subject};
+use super::rules::{self, NAMESPACE_LABEL, PolicyInfo, Subject};
 use super::wanted::{self, Form, Ledger};
 use super::{labels_of, ranges};
-use kube_api::cache::Entry;
+use kube_api::cache::{Cache, Entry};
 use kube_api::name::Name;
 use kube_api::resource::spec::PortRef;
+use kube_api::resource::status::PodTraits;
 use kube_watch::cluster::scaled::Scaled;
 use serde_json::{Value, from_value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,16 +43,23 @@ enum Pods {
 /// Returns what the policies with these specs mean for the workload.
 fn decide(specs: &[Value], pods: Pods) -> Access {
     let is_running = pods != Pods::AtZero;
-    let policies: Vec<_> = specs.iter().map(|spec| entry::<PolicyInfo>("policy", json!({"spec": spec}))).collect();
+    let cache = Cache::default();
+    for (index, spec) in specs.iter().enumerate() {
+        let name = Name::new("shop", if index == 0 { "policy".to_owned() } else { format!("policy-{index}") });
+        let policy = PolicyInfo::new(name.clone(), from_value(json!({"spec": spec})).unwrap(), None);
+        cache.set(&name, Some(policy), |_, _| {});
+    }
     let ports = if pods == Pods::Injected { json!({"http": 8080, "zeroscale": 8012}) } else { json!({"http": 8080}) };
-    let traits = [from_value(json!({"labels": {"app": "web"}, "ports": ports})).unwrap()];
+    let traits: [PodTraits; 1] = [from_value(json!({"labels": {"app": "web"}, "ports": ports})).unwrap()];
     let tenant = subject("shop", json!({}), "10.0.0.9");
     let targets = &[&PortRef::Name("http".into())];
     let gets_sidecar = pods != Pods::Unlabelled;
     let (tenant, pods) = (&tenant, &traits);
     let workload =
         Workload { tenant, pods, is_running, uses_sidecar: true, wants_sidecar: true, gets_sidecar, targets };
-    access::decide(&policies, &workload, &ours("activator"), &ours("autoscaler"))
+    let activator = ours("activator");
+    let policies = rules::concerning(&cache, "shop", [&traits[0].labels, &activator.labels].into_iter());
+    access::decide(&policies, &workload, &activator, &ours("autoscaler"))
 }
 
 fn ingress(rules: Value) -> Value {
