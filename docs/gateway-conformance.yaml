@@ -1,12 +1,11 @@
-# Written by the Gateway API's conformance suite; its contact and URL fields are left out.
 apiVersion: gateway.networking.k8s.io/v1
-date: "2026-12-31T20:00:14Z"
+date: "2027-01-04T20:29:19Z"
 gatewayAPIChannel: standard
-gatewayAPIVersion: v1.6.3
+gatewayAPIVersion: v1.6.1
 implementation:
   organization: zeroscale
   project: zeroscale
-  version: 0.4.0
+  version: 0.6.0
 kind: ConformanceReport
 mode: default
 profiles:
@@ -14,7 +13,7 @@ profiles:
     result: success
     statistics:
       Failed: 0
-      Passed: 36
+      Passed: 37
       Skipped: 0
   extended:
     result: success
@@ -53,7 +52,7 @@ profiles:
     - GatewayBackendClientCertificate
     - GatewayFrontendClientCertificateValidation
     - GatewayFrontendClientCertificateValidationInsecureFallback
-    - GatewayInfrastructure
+    - GatewayInfrastructurePropagation
     - GatewayStaticAddresses
     - HTTPRouteRequestMirror
     - HTTPRouteRequestMultipleMirrors
@@ -68,7 +67,7 @@ profiles:
     result: success
     statistics:
       Failed: 0
-      Passed: 14
+      Passed: 15
       Skipped: 0
   extended:
     result: success
@@ -85,8 +84,15 @@ profiles:
     - GatewayBackendClientCertificate
     - GatewayFrontendClientCertificateValidation
     - GatewayFrontendClientCertificateValidationInsecureFallback
-    - GatewayInfrastructure
+    - GatewayInfrastructurePropagation
     - GatewayStaticAddresses
     - ListenerSet
   name: GATEWAY-GRPC
   summary: Core tests succeeded. Extended tests succeeded.
+succeededProvisionalTests:
+- GRPCRouteNamedRule
+- GatewayOptionalAddressValue
+- HTTPRoute303Redirect
+- HTTPRoute307Redirect
+- HTTPRoute308Redirect
+- HTTPRouteNamedRule

@@ -51,12 +51,7 @@ impl Source {
 
     /// Whether it is a stream of server-sent events.
     pub fn is_event_stream(&self) -> bool {
-        const FIELD: &[u8] = b"content-type:";
-        let is_its_type = |line: &[u8]| {
-            let Some((name, value)) = line.split_at_checked(FIELD.len()) else { return false };
-            name.eq_ignore_ascii_case(FIELD) && value.trim_ascii_start().starts_with(b"text/event-stream")
-        };
-        self.head.chunked && self.head.out.split(|byte| *byte == b'\n').any(is_its_type)
+        self.head.chunked && self.head.is_event_stream
     }
 
     /// The upstream's `Keep-Alive` header.

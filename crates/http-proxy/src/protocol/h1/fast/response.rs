@@ -32,6 +32,7 @@ pub(super) struct Head {
     /// The upstream's `Keep-Alive` header.
     pub(super) kept_for: Option<Box<[u8]>>,
     pub(super) has_date: bool,
+    pub(super) is_event_stream: bool,
     /// When the head arrived.
     pub(super) at: Instant,
     /// Status line and fields for the client.
@@ -89,6 +90,7 @@ fn head(status: StatusCode, status_line: &[u8], mut lines: Lines<'_>) -> Result<
     let mut keep_alive = true;
     let mut kept_for = None;
     let mut has_date = false;
+    let mut is_event_stream = false;
     let mut body = None;
     while let Some(this) = lines.next()? {
         match field(this.name) {
@@ -111,8 +113,9 @@ fn head(status: StatusCode, status_line: &[u8], mut lines: Lines<'_>) -> Result<
             }
             // Only the general path can end such a response with a status.
             Field::ContentType if Rpc::of_media_type(this.value).is_some() => return Err(Unparsed::Unusual),
+            Field::ContentType => is_event_stream |= this.value.starts_with(b"text/event-stream"),
             Field::Date => has_date = true,
-            Field::Other | Field::ContentType | Field::Host | Field::Agent => {}
+            Field::Other | Field::Host | Field::Agent => {}
             _ => return Err(Unparsed::Unusual),
         }
         encode::copy(this.name, this.value, &mut out);
@@ -127,6 +130,7 @@ fn head(status: StatusCode, status_line: &[u8], mut lines: Lines<'_>) -> Result<
         keep_alive,
         kept_for,
         has_date,
+        is_event_stream,
         at: Instant::now(),
         out,
     })
