@@ -182,7 +182,7 @@ async fn an_activators_requests_get_their_turns_at_a_pod_that_direct_callers_kee
         activator.ready(&[("a", sidecar.address)]).await;
         let mut direct = vec![send(sidecar.address, GET).await];
         until("the pod is full", || app.in_flight() == 1).await;
-        let mut moved = vec![send(activator.address, request).await, send(activator.address, request).await];
+        let mut moved = [send(activator.address, request).await, send(activator.address, request).await];
         until("both wait", || activator.held() == 2).await;
 
         // Two direct requests always wait, so the pod never has a free slot.

@@ -67,8 +67,8 @@ struct Job {
     touched: HashSet<Id>,
     sources: Arc<Sources>,
     local: Arc<Local>,
-    /// `None` without an ingress.
-    ports: Option<fn(&Table, &Sources) -> BTreeMap<u16, Port>>,
+    ingress: bool,
+    knative: bool,
     is_first: bool,
 }
 
@@ -81,9 +81,10 @@ struct Translated {
 
 impl Job {
     fn run(self) -> Translated {
-        let Job { mut table, touched, sources, local, ports, is_first } = self;
+        let Job { mut table, touched, sources, local, ingress, knative, is_first } = self;
         let update = table.apply(touched, &sources, Some(&local));
-        let ports = ports.filter(|_| update.rerouted || is_first).map(|ports| ports(&table, &sources));
+        let ports = || if knative { kube_ingress::knative::ports(&table) } else { table.ports(sources.options) };
+        let ports = (ingress && (update.rerouted || is_first)).then(ports);
         Translated { table, update, ports }
     }
 }
@@ -258,16 +259,13 @@ impl Publisher {
 
     /// Takes the pending changes, and the table, which [`Publisher::finish`] puts back.
     fn job(&mut self) -> Job {
-        let ports: fn(&Table, &Sources) -> _ = match self.knative {
-            true => |table, _| kube_ingress::knative::ports(table),
-            false => |table, sources| table.ports(sources.options),
-        };
         Job {
             table: std::mem::take(&mut self.table),
             touched: self.sources.changes.take(),
             sources: self.sources.clone(),
             local: self.local.clone(),
-            ports: self.ingress.then_some(ports),
+            ingress: self.ingress,
+            knative: self.knative,
             is_first: self.config.ports.is_empty(),
         }
     }
