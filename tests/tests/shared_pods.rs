@@ -233,6 +233,7 @@ async fn upload(activator: SocketAddr, how: Upload, body: String) -> u16 {
             let mut client = h1::Conn::open(activator).await.unwrap();
             client.send(head.as_bytes()).await.unwrap();
             for piece in body.as_bytes().chunks(5000) {
+                // The pause only keeps the pieces apart.
                 tokio::time::sleep(Duration::from_millis(1)).await;
                 client.send(piece).await.unwrap();
             }

@@ -21,8 +21,10 @@ fn an_overloaded_queue_serves_what_it_can_where_arrival_order_serves_next_to_not
     let rows = queue::sweep(1, 2).unwrap();
     assert_met(&rows);
     for row in rows.iter().filter(|row| row.measure.starts_with("goodput")) {
-        // An app with streams stops its work when a client leaves, so it loses less.
-        assert!(row.before < if row.case.contains("streams") { 60.0 } else { 20.0 }, "{row}");
+        // An app with streams stops its work when a client leaves, so it loses less. So does a pod whose direct
+        // callers alone do not overload it, because they starve the activator's requests.
+        let loses_less = row.case.contains("streams") || row.case.contains("direct");
+        assert!(row.before < if loses_less { 60.0 } else { 20.0 }, "{row}");
     }
 }
 

@@ -2,10 +2,14 @@
 
 use super::annotations::{add, ingress, rules};
 use super::{endpoints, put, route, shop, slice};
+use crate::routing::Publisher;
 use kube_api::cache::Entry;
+use kube_ingress::Options;
 use kube_ingress::id::Kind;
 use kube_ingress::objects::EndpointsInfo;
+use kube_ingress::sources::Sources;
 use serde_json::json;
+use std::sync::Arc;
 
 const LARGE: &str = "[a-z0-9]{1,1000}";
 
@@ -36,6 +40,39 @@ fn an_objects_patterns_are_bounded_and_an_access_check_beyond_the_bound_stays_cl
     put(&mut shop, Kind::HttpRoute, "shop/big", route(json!(vec![json!({"matches": matches}); 4])));
     let big = shop.table.route(&Kind::HttpRoute.id(&super::name("shop/big"))).unwrap();
     assert!(big.invalid.len() == 2 && big.invalid[0].message.contains("limit of 32 MiB"), "{:?}", big.invalid);
+}
+
+#[test]
+fn after_any_edit_of_a_neighbour_a_host_is_served_as_after_a_restart() {
+    let guarded = "whitelist-source-range=192.0.2.0/24";
+    let residents = [
+        ingress("shop/web", 2, "shop.test/api", "proxy-buffering=off"),
+        ingress("shop/admin", 1, "shop.test/admin", guarded),
+        ingress("other/blog", 1, "shop.test/blog", ""),
+    ];
+    let snippet = "server-snippet=add_header X-A 1;";
+    let mut versions = Vec::from_iter(
+        ["", guarded, "use-regex=true", "canary=true\ncanary-weight=50", "ssl-passthrough=true", snippet]
+            .map(|annotations| ingress("shop/edited", 3, "shop.test/api", annotations)),
+    );
+    versions.push(ingress("shop/edited", 3, "elsewhere.test/api", guarded));
+    versions.push(versions[0].clone());
+    versions[7]["spec"]["tls"] = json!([{"hosts": ["shop.test"]}]);
+    for residents in [&residents[..], &residents[..1], &residents[2..]] {
+        let with = |objects: &[&serde_json::Value]| {
+            let options = Options { redirects_to_https: true, ..Options::default() };
+            let mut shop = Publisher::new(Arc::new(Sources { options, ..Sources::default() }), true);
+            residents.iter().chain(objects.iter().copied()).for_each(|object| add(&mut shop, object.clone()));
+            shop
+        };
+        for (before, after) in versions.iter().flat_map(|before| versions.iter().map(move |after| (before, after))) {
+            let edited = with(&[before, after]);
+            let mut restarted = Publisher::new(edited.sources.clone(), true);
+            edited.table.routes().for_each(|(id, _)| edited.sources.changes.add(id));
+            restarted.update();
+            assert_eq!(edited.config.ports, restarted.config.ports, "{before} to {after}");
+        }
+    }
 }
 
 #[tokio::test]
