@@ -156,7 +156,7 @@ impl Carrier {
                 // To overwrite the app's own cookie would end its session.
                 let is_apps = presented.own_id.is_some()
                     || response.values_of("set-cookie").any(|line| cookie_value(line, name).is_some());
-                // As in ingress-nginx, a public page gets the cookie too, or its scripts could come from another release.
+                // A public page gets the cookie too, or its scripts could come from another release.
                 if presented.tag != Some(pod) && !is_apps {
                     let attributes = attributes.iter().map(String::as_bytes);
                     let others = presented.listed.iter().filter(|tag| **tag != pod);

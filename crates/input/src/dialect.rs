@@ -44,9 +44,7 @@ impl Expansion {
         let is_within = self.values <= self.written_bytes / 2 + ALIASED_VALUES_MAX
             && self.text_bytes <= 2 * self.written_bytes + (ALIASED_MIB_MAX << 20);
         let problem = || {
-            format!(
-                "aliases expand too far; the limit is {ALIASED_VALUES_MAX} values or {ALIASED_MIB_MAX} MiB for all files"
-            )
+            format!("aliases expand too far; the limit is {ALIASED_VALUES_MAX} values or {ALIASED_MIB_MAX} MiB in all")
         };
         if is_within { Ok(()) } else { Err(Error { problem: problem(), ..Error::default() }) }
     }

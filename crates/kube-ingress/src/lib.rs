@@ -104,9 +104,6 @@ pub struct Translation {
     pub warnings: Vec<Problem>,
     /// Set for an Ingress that takes part in a canary.
     canaries: Option<Box<canary::Usage>>,
-    /// The cache keys of this Ingress. When the Ingress changes, every Ingress that has looked up one of these keys is
-    /// translated again.
-    influence: Box<[Key]>,
 }
 
 /// What a route object adds to the activator's configuration.

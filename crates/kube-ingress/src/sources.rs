@@ -14,6 +14,7 @@ use kube_api::cache::{Cache, Entry, Key};
 use kube_api::changes::Changes;
 use kube_api::name::Name;
 use kube_api::watch::Watch;
+use parking_lot::Mutex;
 use routes::{Certificate, Host};
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::net::IpAddr;
@@ -26,6 +27,9 @@ pub struct Sources {
     pub namespace: Arc<str>,
     pub options: Options,
     pub changes: Arc<Changes<Id>>,
+    /// The keys of every version of the changed Ingresses. An update runs beside the watches, so an Ingress's
+    /// neighbours may have read a version that was never translated itself.
+    pub changed_hosts: Mutex<BTreeSet<Key>>,
     pub classes: Cache<ClassInfo>,
     pub gateways: Cache<GatewayInfo>,
     pub http_routes: Cache<RouteInfo>,
@@ -72,6 +76,9 @@ impl Sources {
     /// Records a change for the table's next update. An entry that is part of another object is recorded under that
     /// object's name, as an EndpointSlice is under its Service's.
     pub fn changed(&self, kind: Kind, name: &Name, entry: &impl Entry) {
+        if kind == Kind::Ingress {
+            self.changed_hosts.lock().extend(entry.keys());
+        }
         self.changes.add(&kind.id(entry.part_of().unwrap_or(name)));
     }
 

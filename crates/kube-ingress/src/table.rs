@@ -6,7 +6,7 @@ use crate::id::{Id, Kind};
 use crate::networking::host_facts::KnownHosts;
 use crate::sources::{Local, Lookup, Sources, Tracked};
 use crate::{ListenerId, Options, Problem, Reason, Translation, conflicts};
-use kube_api::cache::{Entry, Key};
+use kube_api::cache::Key;
 use kube_api::name::Name;
 use kube_api::names::{INGRESS_HTTP_PORT, INGRESS_HTTPS_PORT};
 use routes::config::{Listener, Port};
@@ -45,11 +45,7 @@ impl Table {
         // Gateway's key only if its listeners have changed, which is what routes depend on.
         let keys = touched.iter().filter(|id| id.kind != Kind::Gateway).map(|id| id.kind.key(&id.name)).collect();
         let mut update = Update { keys, ..Update::default() };
-        // An Ingress affects its neighbours on the hosts that it had, and on those that it has now.
-        for id in touched.iter().filter(|id| id.kind == Kind::Ingress) {
-            update.keys.extend(self.route(id).iter().flat_map(|old| &old.influence));
-            update.keys.extend(sources.ingresses.get(&id.name).iter().flat_map(|new| new.keys()));
-        }
+        update.keys.append(&mut sources.changed_hosts.lock());
 
         let stale = self.gateways.iter().filter(|(_, gateway)| gateway.is_stale(&update.keys));
         touched.extend(stale.map(|(name, _)| Kind::Gateway.id(name)));
@@ -194,8 +190,8 @@ impl Table {
     }
 }
 
-/// Gives each refused listener's host a listener without routes. Otherwise a wider listener on the same port would serve
-/// that host, without the check that was not understood.
+/// Gives each refused listener's host a listener without routes. Otherwise a wider listener on the same port would
+/// serve that host, without the check that was not understood.
 fn keep_refused_hosts(gateway: &Gateway, ports: &mut BTreeMap<u16, Port>) {
     let is_refused = |problem: &Problem| problem.reason == Reason::UnsupportedValue;
     for refused in gateway.listeners.iter().filter(|listener| listener.rejected.as_ref().is_some_and(is_refused)) {

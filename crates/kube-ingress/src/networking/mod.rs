@@ -120,8 +120,7 @@ impl IngressInfo {
     }
 
     pub(super) fn translate(&self, lookup: &mut Lookup<'_>) -> Translation {
-        let mut result =
-            Translation { origin: self.origin.clone(), influence: self.keys().into(), ..Translation::default() };
+        let mut result = Translation { origin: self.origin.clone(), ..Translation::default() };
         let Some(mut spec) = self.spec.clone() else { return Translation { foreign: true, ..result } };
         if let Some(annotated) = &self.annotated {
             spec = Arc::new(self.parse_again(annotated, &spec, lookup, &mut result.invalid));

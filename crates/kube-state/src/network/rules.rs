@@ -67,7 +67,7 @@ impl Entry for PolicyInfo {
         }
     }
 
-    /// Returns its namespace's key, and for [`concerning`] one for its own pods and one for each peer that they may call.
+    /// Returns its namespace's key, and for [`concerning`] those of its pods and of the peers that they may call.
     fn keys(&self) -> Vec<Key> {
         let Name { namespace, name, .. } = &self.name;
         let key = |pods: Option<&LabelSelector>| {
@@ -83,7 +83,7 @@ impl Entry for PolicyInfo {
     }
 }
 
-/// Returns, by name, at least those of a namespace's policies that apply to pods with these labels or allow calls to them.
+/// Returns at least the policies that apply to pods with these labels or allow calls to them, sorted by name.
 pub(super) fn concerning<'a>(
     policies: &Cache<PolicyInfo>,
     namespace: &str,

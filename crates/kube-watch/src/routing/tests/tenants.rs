@@ -75,6 +75,26 @@ fn after_any_edit_of_a_neighbour_a_host_is_served_as_after_a_restart() {
     }
 }
 
+#[test]
+fn a_neighbour_that_comes_and_goes_during_an_update_leaves_no_trace() {
+    let mut shop = shop();
+    add(&mut shop, ingress("shop/web", 1, "shop.test/", ""));
+    let sources = shop.sources.clone();
+    let name = super::name("shop/closing");
+    let set = |object: Option<serde_json::Value>| {
+        let entry = object.map(|object| Entry::new(name.clone(), serde_json::from_value(object).unwrap(), None));
+        sources.ingresses.set(&name, entry, |name, entry| sources.changed(Kind::Ingress, name, entry));
+    };
+    sources.changes.add(&Kind::Ingress.id(&super::name("shop/web")));
+    let job = shop.job();
+    set(Some(ingress("shop/closing", 2, "shop.test/other", "ssl-passthrough=true")));
+    shop.finish(job.run());
+    assert!(rules(&shop, "web")[0].controls_access());
+    set(None);
+    shop.update();
+    assert!(!rules(&shop, "web")[0].controls_access());
+}
+
 #[tokio::test]
 async fn endpoints_are_published_while_routes_are_being_translated() {
     for (manager, is_published) in [("other", true), ("zeroscale.dev", false)] {
