@@ -4,7 +4,7 @@
 //! default and enumerations are strings, so that an object from a newer
 //! release gets a status instead of being skipped.
 //!
-//! A field that is missing here is refused: see [`super::unknown`]. `flatten`, `untagged` and a `Value` hide the fields
+//! A field that is missing here is refused: see `unknown.rs`. `flatten`, `untagged` and a `Value` hide the fields
 //! below them, so a `Value` is only for a field that is refused as a whole or has no effect.
 
 use crate::id::Kind;

@@ -67,7 +67,7 @@ impl Entry for PolicyInfo {
         }
     }
 
-    /// Returns its namespace's key, and for [`concerning`] those of its pods and of the peers that they may call.
+    /// Returns its namespace's key, and for `concerning` those of its pods and of the peers that they may call.
     fn keys(&self) -> Vec<Key> {
         let Name { namespace, name, .. } = &self.name;
         let key = |pods: Option<&LabelSelector>| {
