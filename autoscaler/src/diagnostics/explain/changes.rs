@@ -4,7 +4,7 @@ use super::signals::{self, SignalChanges};
 use crate::diagnostics::text::knative_name;
 use model::compat::Compat;
 use model::service::{ServiceSpec, ServiceView};
-use model::settings::{self, Given, Setting, TARGET, UTILIZATION, Value};
+use model::settings::{self, Given, Setting, TARGET, Value};
 use std::sync::Arc;
 
 /// The settings that a replay overrides. The default overrides none.
@@ -89,13 +89,6 @@ impl Changes {
     #[doc(hidden)]
     pub fn spec(&self, recorded: &ServiceSpec) -> ServiceSpec {
         let mut spec = settings::change(recorded, &self.service);
-        // The key `total` is stored as the service's setting `TARGET`, from which `settings::change` also derives a new
-        // target load. `total` alone must change only the capacity, so the recorded target load is restored.
-        let has_total = self.service.get(&TARGET).is_some();
-        let has_utilization = self.service.get(&UTILIZATION).is_some();
-        if has_total && !has_utilization {
-            spec.scale.target = recorded.scale.target;
-        }
         if let Some(target) = &self.target {
             spec.scale.target = target.number();
         }
@@ -120,6 +113,25 @@ fn scaling_settings() -> impl Iterator<Item = &'static Setting> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_total_gives_the_target_at_the_recorded_utilization_unless_that_is_set_too() {
+        let mut given = Given::default();
+        given.set(&settings::CONCURRENCY, 10);
+        given.set(&settings::UTILIZATION, 80);
+        let (recorded, _) = given.resolve("shop", settings::Platform::Local);
+        for (sets, expected) in [
+            (&["total=5"][..], (5.0, 4.0)),
+            (&["total=5", "target-utilization-percentage=50"], (5.0, 2.5)),
+            (&["target=3", "total=5"], (5.0, 3.0)),
+            (&["target=3"], (10.0, 3.0)),
+        ] {
+            let mut changes = Changes::default();
+            sets.iter().for_each(|set| changes.set(set).unwrap());
+            let scale = changes.spec(&recorded).scale;
+            assert_eq!((scale.total, scale.target), expected, "{sets:?}");
+        }
+    }
 
     #[test]
     fn every_key_is_accepted_and_errors_name_the_key() {
