@@ -26,6 +26,7 @@ use std::time::Duration;
 use tokio::net::unix::pipe;
 use tokio::task::{JoinSet, yield_now};
 use tokio::time::{Instant, timeout};
+use tokio_util::sync::CancellationToken;
 
 /// A launched process or container with its port and output readers.
 pub(super) struct Launched {
@@ -51,6 +52,7 @@ pub(super) struct Launched {
 #[derive(Default)]
 struct Readers {
     pumps: JoinSet<()>,
+    finish: CancellationToken,
     last_stdout: Arc<LastLine>,
     last_stderr: Arc<LastLine>,
 }
@@ -139,8 +141,11 @@ impl Launched {
 
     /// Waits a little for the last output of a process that is gone.
     pub(super) async fn finish_output(&mut self) {
-        let drained = async { while self.output.pumps.join_next().await.is_some() {} };
-        let _ = timeout(OUTPUT_LIMIT, drained).await;
+        let Readers { pumps, finish, .. } = &mut self.output;
+        // A process that has escaped may keep a pipe open.
+        let _ = timeout(OUTPUT_LIMIT, until_ended(pumps)).await;
+        finish.cancel();
+        until_ended(pumps).await;
     }
 
     /// The message for a process or a container that was never started. An engine's cause names its container.
@@ -170,12 +175,16 @@ impl Readers {
                 output: shared.config.output.clone(),
                 last_line: last_line.clone(),
             };
-            readers.pumps.spawn(pump.run(pipe::Receiver::from_owned_fd(from)?));
+            readers.pumps.spawn(pump.run(pipe::Receiver::from_owned_fd(from)?, readers.finish.clone()));
             Ok(to)
         };
         let pipes = [open(Stream::Stdout, &readers.last_stdout)?, open(Stream::Stderr, &readers.last_stderr)?];
         Ok((readers, pipes))
     }
+}
+
+async fn until_ended(pumps: &mut JoinSet<()>) {
+    while pumps.join_next().await.is_some() {}
 }
 
 /// A pod must leave the running ones able to serve, and an edit able to be read.

@@ -1,10 +1,12 @@
 //! Forwards the apps' output to a sink, line by line, with limits on length and rate.
 //!
-//! An app that exceeds the rate is slowed briefly, and its excess lines are dropped and
-//! counted. It is never blocked indefinitely, and memory is bounded.
+//! An app that exceeds the rate is slowed briefly. Of its excess lines, the newest wait in a backlog, and the others
+//! are dropped and counted. It is never blocked indefinitely, and memory is bounded.
 
+mod backlog;
 mod lines;
 
+use backlog::Backlog;
 use lines::{Lines, TokenBucket, without_styling};
 use model::revision::RevisionId;
 use model::world::PodName;
@@ -14,7 +16,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::AsyncReadExt;
 use tokio::net::unix::pipe;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
+use tokio_util::sync::CancellationToken;
 
 /// Receives the apps' output lines.
 pub type Sink = Arc<dyn Fn(Line<'_>) + Send + Sync>;
@@ -113,16 +116,21 @@ const READ: usize = 64 << 10;
 /// The pause after each read while an app exceeds its rate. It caps the app at about 13 MB/s, which
 /// bounds our CPU use.
 const SLOWED: Duration = Duration::from_millis(5);
+/// How often the backlog of an app that has gone quiet is looked at.
+const CATCH_UP_EVERY: Duration = Duration::from_millis(50);
+/// Enough reads for the 1 MiB to which an app may have enlarged its pipe.
+const LAST_READS_MAX: usize = 16;
 /// Dropped lines are reported at most this often.
 const REPORT_EVERY: Duration = Duration::from_secs(1);
 /// A progress bar's state becomes a line at most this often.
 const PROGRESS_EVERY: Duration = Duration::from_secs(1);
 
 impl Pump {
-    /// Reads until the last writer has closed the stream.
-    pub(super) async fn run(self, mut from: pipe::Receiver) {
+    /// Reads until the last writer has closed the stream. After `finish`, it takes only what is in the pipe already.
+    pub(super) async fn run(self, mut from: pipe::Receiver, finish: CancellationToken) {
         let mut buffer = Vec::with_capacity(READ);
         let mut lines = Lines::new(self.output.line_limit);
+        let mut backlog = Backlog::default();
         let mut bucket = TokenBucket::new(self.output.rate, self.output.burst, Instant::now());
         let mut reported = Instant::now();
         let mut progress_due = Instant::now();
@@ -130,41 +138,51 @@ impl Pump {
             buffer.clear();
             tokio::select! {
                 biased;
+                () = finish.cancelled() => break,
                 () = sleep_until(progress_due), if lines.has_progress() => {
-                    lines.flush(|line| self.pass(line, &mut bucket));
+                    lines.flush(|line| backlog.push(line));
                     progress_due = Instant::now() + PROGRESS_EVERY;
-                    continue;
                 }
                 read = from.read_buf(&mut buffer) => if !read.is_ok_and(|count| count > 0) {
                     break;
                 },
+                () = sleep(CATCH_UP_EVERY), if backlog.has_lines() || backlog.has_dropped() => {}
             }
             let now = Instant::now();
+            lines.feed(&buffer, |line| backlog.push(line));
             bucket.refill(now);
-            lines.feed(&buffer, |line| self.pass(line, &mut bucket));
-            if bucket.dropped() > 0 {
-                if now.duration_since(reported) >= REPORT_EVERY {
-                    reported = now;
-                    self.report(&mut bucket);
-                }
-                tokio::time::sleep(SLOWED).await;
+            backlog.pass_while(|line| bucket.allows(line.len()), |line| self.pass(line));
+            backlog.trim();
+            if backlog.has_dropped() && now.duration_since(reported) >= REPORT_EVERY {
+                reported = now;
+                self.report(&mut backlog);
+            }
+            if backlog.has_lines() {
+                sleep(SLOWED).await;
             }
         }
-        lines.flush(|line| self.pass(line, &mut bucket));
-        self.report(&mut bucket);
+        for _ in 0..LAST_READS_MAX {
+            buffer.clear();
+            if !from.try_read_buf(&mut buffer).is_ok_and(|count| count > 0) {
+                break;
+            }
+            lines.feed(&buffer, |line| backlog.push(line));
+        }
+        lines.flush(|line| backlog.push(line));
+        backlog.trim();
+        self.report(&mut backlog);
+        // The end passes whatever the rate, because it says why the app has exited.
+        backlog.pass_while(|_| true, |line| self.pass(line));
     }
 
-    fn pass(&self, line: &[u8], bucket: &mut TokenBucket) {
-        if !bucket.allows(line.len()) {
-            return;
-        }
+    fn pass(&self, line: &[u8]) {
         let text = input::printable(&without_styling(&String::from_utf8_lossy(line)));
         self.last_line.set(&text);
         self.emit(self.stream, &text);
     }
 
-    fn report(&self, bucket: &mut TokenBucket) {
-        let dropped = bucket.take_dropped();
+    fn report(&self, backlog: &mut Backlog) {
+        let dropped = backlog.take_dropped();
         if dropped > 0 {
             let rate = self.output.rate;
             self.emit(

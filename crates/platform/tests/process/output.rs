@@ -1,6 +1,6 @@
 //! Forwarding and rate-limiting the output of apps.
 
-use crate::support::{Harness, apps, command};
+use crate::support::{Harness, apps, command, eventually};
 use std::time::Duration;
 
 #[tokio::test]
@@ -53,4 +53,38 @@ async fn the_last_line_of_an_ended_app_is_not_lost() {
     let text = &view.trouble.as_ref().unwrap().text;
     assert!(text.contains("its last line on stderr: no line end"), "{text}");
     harness.end().await;
+}
+
+#[tokio::test]
+async fn the_end_of_a_flood_is_passed_on_and_every_other_line_is_passed_on_or_counted() {
+    const LINES: usize = 30_000;
+    // The app lives on, exits, or exits and leaves its pipes open to a process that has escaped.
+    for afterwards in ["sleep 1000", "exit 1", "setsid sleep 1000 & exit 1"] {
+        let script =
+            format!("seq -f 'DEBUG loading class number %g from the archive' {LINES}; echo FATAL; {afterwards}");
+        let harness = Harness::with(command(&["sh", "-c", &script]), |config| {
+            config.output.rate = 50_000;
+            config.output.burst = 50_000;
+            config.backoff.first = Duration::from_secs(3600);
+            config.backoff.cap = Duration::from_secs(3600);
+        });
+        harness.want(1).await;
+        harness.until_logged("out: FATAL").await;
+        let passed = || -> Vec<usize> {
+            harness
+                .lines()
+                .iter()
+                .filter_map(|line| line.strip_prefix("out: DEBUG")?.split(' ').nth(4)?.parse().ok())
+                .collect()
+        };
+        let dropped = || -> usize {
+            let count =
+                |line: &String| line.strip_prefix("note: ")?.split_once(" lines dropped")?.0.parse::<usize>().ok();
+            harness.lines().iter().filter_map(count).sum()
+        };
+        eventually(afterwards, || passed().len() + dropped() == LINES).await;
+        assert!(dropped() > 0 && passed().is_sorted(), "{afterwards}");
+        assert!(passed().ends_with(&Vec::from_iter(LINES - 500..=LINES)), "{afterwards}");
+        harness.end().await;
+    }
 }

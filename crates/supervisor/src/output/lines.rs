@@ -126,7 +126,6 @@ pub(super) struct TokenBucket {
     burst: f64,
     left: f64,
     filled: Instant,
-    dropped: u64,
 }
 
 /// The fixed cost of a line in bytes, because each becomes a log event.
@@ -135,7 +134,7 @@ const LINE_COST: usize = 64;
 impl TokenBucket {
     pub(super) fn new(rate: u32, burst: u32, now: Instant) -> TokenBucket {
         let burst = f64::from(burst.max(1));
-        TokenBucket { rate: f64::from(rate), burst, left: burst, filled: now, dropped: 0 }
+        TokenBucket { rate: f64::from(rate), burst, left: burst, filled: now }
     }
 
     pub(super) fn refill(&mut self, now: Instant) {
@@ -144,22 +143,13 @@ impl TokenBucket {
         self.filled = now;
     }
 
-    /// Takes a line of this length from the bucket, or counts it as dropped.
+    /// Takes a line of this length from the bucket, unless that is empty.
     pub(super) fn allows(&mut self, length: usize) -> bool {
         if self.left <= 0.0 {
-            self.dropped += 1;
             return false;
         }
         self.left -= (length + LINE_COST) as f64;
         true
-    }
-
-    pub(super) fn dropped(&self) -> u64 {
-        self.dropped
-    }
-
-    pub(super) fn take_dropped(&mut self) -> u64 {
-        std::mem::take(&mut self.dropped)
     }
 }
 
@@ -217,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn beyond_the_burst_lines_are_dropped_until_the_bucket_fills_again() {
+    fn beyond_the_burst_lines_are_refused_until_the_bucket_fills_again() {
         let start = Instant::now();
         let mut bucket = TokenBucket::new(1000, 100, start);
         assert!(bucket.allows(60));
@@ -225,7 +215,5 @@ mod tests {
         assert!(!bucket.allows(60));
         bucket.refill(start + Duration::from_millis(100));
         assert!(bucket.allows(60));
-        assert_eq!(bucket.take_dropped(), 2);
-        assert_eq!(bucket.take_dropped(), 0);
     }
 }
