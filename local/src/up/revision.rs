@@ -8,8 +8,7 @@ use super::triggers::Triggers;
 use crate::instance::flags::idle_time;
 use crate::settings::{CONTAINER_START_SECONDS, ONLY_TRIGGERS, asks_for_scale, not_for_workers};
 use crate::signals::{self, Signals};
-use knative::annotations::{self, Reachability, Wish, algorithm, class, keys, metric};
-use knative::config::AutoscalerConfig;
+use knative::annotations::{algorithm, keys, metric, without_cluster};
 use model::compat::Compat;
 use model::revision::{Aggregation, RevisionId};
 use model::service::ServiceSpec;
@@ -41,28 +40,6 @@ pub(super) fn id(revision: &str) -> RevisionId {
     RevisionId::new("default", revision)
 }
 
-/// What Knative would refuse in its annotations: each one's key and problem.
-pub(super) fn admit(template: &Template, defaults: &Defaults) -> Vec<(String, String)> {
-    // There is only one autoscaler here, so `cpu` and `memory` need no class.
-    let class = if resource(template).is_some() { class::HPA } else { class::KPA };
-    let config = AutoscalerConfig {
-        pod_autoscaler_class: class.into(),
-        allow_zero_initial_scale: true,
-        ..AutoscalerConfig::default()
-    };
-    let refusals = annotations::admit(&template.annotations, &config, defaults.compat);
-    let mut errors = Vec::new();
-    for refusal in refusals {
-        errors.extend(refusal.paths.into_iter().map(|key| (key, refusal.message.clone())));
-    }
-    if let Some((key, text)) = keys::PROGRESS_DEADLINE.find(&template.annotations)
-        && !knative::text::duration(text).is_ok_and(|nanos| nanos > 0)
-    {
-        errors.push((key.to_owned(), format!("{text:?} is not a duration such as 90s or 10m")));
-    }
-    errors
-}
-
 /// Adds to `errors` what cannot be carried out here.
 pub(super) fn check(
     template: &Template,
@@ -85,7 +62,7 @@ pub(super) fn check(
 fn resource(template: &Template) -> Option<(Resource, Option<ResourceTarget>)> {
     let annotations = &template.annotations;
     let target = keys::TARGET.find(annotations).and_then(|(_, target)| knative::text::float(target).ok());
-    match (Wish { annotations, container_concurrency: 0, reachability: Reachability::Reachable }).metric() {
+    match without_cluster::metric(annotations).as_str() {
         metric::CPU => Some((
             Resource::Cpu,
             Some(ResourceTarget::Utilization(target.unwrap_or(signals::CPU_PERCENT).ceil() as i32)),
@@ -166,15 +143,15 @@ fn least_start_timeout(template: &Template, given: &Given) -> Duration {
 }
 
 fn check_class(template: &Template, compat: Compat, error: Report<'_>) {
-    let class = keys::CLASS.find(&template.annotations).map_or(class::KPA, |(_, class)| class);
-    match (class, resource(template)) {
-        (class::KPA | class::HPA, Some(_)) if compat == Compat::Strict => {
-            error(keys::METRIC.name, "--compat strict scales on requests only".into());
+    if let Some((key, problem)) = without_cluster::needs_cluster(&template.annotations) {
+        return error(key, problem);
+    }
+    match resource(template) {
+        Some(_) if compat == Compat::Strict => {
+            error(keys::METRIC.name, "--compat strict scales on requests only".into())
         }
-        (class::KPA | class::HPA, Some((_, None))) => error(keys::TARGET.name, "is required for memory, in MiB".into()),
-        (class::KPA, _) | (class::HPA, Some(_)) => {}
-        (class::HPA, None) => error(keys::METRIC.name, "must be cpu or memory; custom metrics need a cluster".into()),
-        _ => error(keys::CLASS.name, format!("must be {} or {}", class::KPA, class::HPA)),
+        Some((_, None)) => error(keys::TARGET.name, "is required for memory, in MiB".into()),
+        _ => {}
     }
 }
 

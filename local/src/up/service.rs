@@ -12,6 +12,7 @@ use super::triggers::{self, Sources, Triggers};
 use super::yaml::{self, Field};
 use super::{guards, needs, revision};
 use crate::settings::{not_for_containers, refusal_for_run_command};
+use knative::annotations::without_cluster;
 use model::compat::Compat;
 use routes::Host;
 use routes::guards::Guards;
@@ -99,8 +100,10 @@ impl Draft<'_> {
         if !needs.is_empty() && context.defaults.compat == Compat::Strict {
             own.get(NEEDS).error("--compat strict scales on requests only");
         }
-        let admission =
-            if own.form() == Form::Knative { revision::admit(&template, context.defaults) } else { Vec::new() };
+        let admission = match own.form() {
+            Form::Knative => without_cluster::refusals(&template.annotations, context.defaults.compat),
+            _ => Vec::new(),
+        };
         for (key, problem) in revision::check(&template, admission, triggers.is_some(), context.defaults) {
             own.get(&key).error(own.in_own_words(problem));
         }

@@ -4,7 +4,7 @@ use super::annotations::{self, Own};
 use super::ignored;
 use super::probe::{self, Probe};
 use super::yaml::{self, Field};
-use knative::annotations::{Annotations, keys};
+use knative::annotations::{Annotations, without_cluster};
 use model::service::StopSignal;
 use model::settings::{self, ALL, Given, Kind, Setting};
 use serde::{Deserialize, Serialize};
@@ -108,13 +108,7 @@ impl Template {
 
     /// A setting's annotation, in either of Knative's spellings.
     pub(super) fn annotation(&self, setting: &Setting) -> Option<&str> {
-        if setting.annotation.is_empty() {
-            return None;
-        }
-        match keys::ALL.iter().find(|key| key.name == setting.annotation) {
-            Some(key) => key.find(&self.annotations).map(|(_, text)| text),
-            None => self.annotations.get(setting.annotation).map(String::as_str),
-        }
+        without_cluster::find(setting, &self.annotations).map(|(_, text)| text)
     }
 
     /// All settings that the template sets, wherever it stores them.
@@ -138,7 +132,7 @@ impl Template {
         for setting in ALL {
             let named = self.settings.get(setting.name).map(String::as_str);
             let Some(text) = named.or(self.annotation(setting)) else { continue };
-            match as_in_knative(setting, text) {
+            match without_cluster::number(setting, text) {
                 Some(number) => given.set(setting, number),
                 None => given.read(setting, text),
             }
@@ -186,20 +180,6 @@ impl Template {
             template
         };
         without_scaling(self) == without_scaling(saved)
-    }
-}
-
-/// The number in one of Knative's own annotations. Knative reads it by Go's rules, and accepts a target or a burst
-/// capacity of any size.
-fn as_in_knative(setting: &Setting, text: &str) -> Option<f64> {
-    if setting.annotation.is_empty() || setting.annotation.starts_with(annotations::PREFIX) {
-        return None;
-    }
-    match setting.kind {
-        Kind::Number => Some(knative::text::float(text).ok()?.clamp(f64::MIN, settings::UNBOUNDED)),
-        Kind::Count | Kind::Percent => knative::text::float(text).ok(),
-        Kind::Duration => Some(knative::text::duration(text).ok()? as f64 / 1e9),
-        Kind::Choice(_) | Kind::Text { .. } | Kind::List { .. } => None,
     }
 }
 

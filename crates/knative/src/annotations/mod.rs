@@ -7,6 +7,8 @@ pub mod keys;
 mod read;
 #[doc(hidden)]
 mod resolve;
+#[doc(hidden)]
+pub mod without_cluster;
 
 pub use admit::{Refusal, admit};
 pub use resolve::{Reachability, Resolved, Wish, resolve};

@@ -108,6 +108,10 @@ impl Document {
 
     fn insert(&mut self, key: &str, text: Option<String>, origin: &Origin) -> Result<(), InputError> {
         let kind = keys::check(key).map_err(|problem| located(origin, key, problem))?;
+        if kind == keys::Kind::Section && matches!(origin, Origin::Flag(_)) {
+            let problem = format!("is a section; set each of its keys, such as {}", keys::example(key));
+            return Err(located(origin, key, problem));
+        }
         if text.is_some() != (kind == keys::Kind::Value) {
             return Err(located(origin, key, kind.expectation(key)));
         }

@@ -108,6 +108,12 @@ impl Kind {
     }
 }
 
+/// A key in a section, as a flag names it.
+pub(super) fn example(section: &str) -> String {
+    let known = KEYS.iter().find(|known| below(known, section).is_some());
+    known.map_or_else(|| format!("{section}.type"), |known| known.replace(".*.", ".0.").replace(".*", ".0s=1"))
+}
+
 /// Converts camelCase and snake_case to the kebab-case of the keys.
 pub(super) fn normalize(name: &str) -> String {
     let mut key = String::new();

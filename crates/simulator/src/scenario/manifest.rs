@@ -8,10 +8,13 @@ use input::error::Errors;
 use input::field::Field;
 use input::yaml::Node;
 use knative::annotations::keys::ALL as ANNOTATIONS;
-use model::settings::{GRACE, Platform};
+use knative::annotations::{Annotations, metric, without_cluster};
+use model::compat::Compat;
+use model::settings::{GRACE, METRIC, Platform, TARGET};
 use serde_json::Value;
 use std::path::Path;
 
+const OUR_PREFIX: &str = "zeroscale.dev/";
 /// Fields of a ScaledService that would change its pods, and that the model lacks.
 const NOT_MODELLED: [&str; 2] = ["triggers", "scaling.metrics"];
 /// The same for a Service's annotations.
@@ -83,18 +86,15 @@ impl Reader {
         let template = at(service, "spec.template");
         let outer = at(service, "metadata.annotations");
         let inner = at(&template, "metadata.annotations");
+        // Ours may be on the Service too, and the template's win.
         let settings = keys::settings().map(|setting| (setting.name, setting.annotation));
         for (key, annotation) in settings.chain([("sleep-after", "zeroscale.dev/sleep-after")]) {
-            let old = ANNOTATIONS.iter().find(|known| known.name == annotation).and_then(|known| known.old);
-            // Ours may be on the Service too. The later places win.
-            let places = [
-                annotation.starts_with("zeroscale.dev/").then(|| outer.get(annotation)),
-                old.map(|old| inner.get(old)),
-            ];
-            for field in places.into_iter().flatten().chain([inner.get(annotation)]) {
-                self.set(key, &field)?;
+            if annotation.starts_with(OUR_PREFIX) {
+                self.set(key, &outer.get(annotation))?;
+                self.set(key, &inner.get(annotation))?;
             }
         }
+        self.knative_annotations(&inner)?;
         let is_known = |key: &str| {
             let spelled = ANNOTATIONS.iter().find(|known| known.old == Some(key)).map_or(key, |known| known.name);
             key.ends_with("/class") || keys::settings().any(|setting| setting.annotation == spelled)
@@ -108,6 +108,33 @@ impl Reader {
         self.set("container-concurrency", &at(&template, "spec.containerConcurrency"))?;
         let containers = at(&template, "spec.containers").items();
         containers.first().map_or(Ok(()), |container| self.set("cpu-request", &at(container, "resources.requests.cpu")))
+    }
+
+    /// Reads a template's annotations as `up` does, and refuses those that it refuses.
+    fn knative_annotations(&mut self, written: &Field<'_>) -> Result<(), InputError> {
+        let of_knative = written.entries().filter(|(key, _)| key.contains(".knative.dev/"));
+        let annotations: Annotations =
+            of_knative.filter_map(|(key, field)| Some((key.to_owned(), field.text()?.trim().to_owned()))).collect();
+        let refusal = without_cluster::refusals(&annotations, Compat::Better).into_iter().next();
+        let refusal = refusal
+            .or_else(|| without_cluster::needs_cluster(&annotations).map(|(key, problem)| (key.into(), problem)));
+        if let Some((key, problem)) = refusal {
+            written.get(&key).error(problem);
+            return Ok(());
+        }
+        let metric = without_cluster::metric(&annotations);
+        self.document.set(METRIC.name, &metric, &Origin::File(written.get(METRIC.annotation).place()))?;
+        for &setting in keys::settings() {
+            let Some((key, text)) = without_cluster::find(setting, &annotations) else { continue };
+            let text = match without_cluster::number(setting, text) {
+                // An HPA takes whole percentages.
+                Some(percent) if *setting == TARGET && metric == metric::CPU => percent.ceil().to_string(),
+                Some(number) => setting.text(&number.into()),
+                None => text.to_owned(),
+            };
+            self.document.set(setting.name, &text, &Origin::File(written.get(key).place()))?;
+        }
+        Ok(())
     }
 
     fn scaled_service(&mut self, spec: &Field<'_>) -> Result<(), InputError> {

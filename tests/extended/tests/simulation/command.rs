@@ -123,6 +123,63 @@ fn a_service_or_a_scaled_service_gives_the_settings() {
 }
 
 #[test]
+fn knatives_annotations_mean_what_they_mean_to_up() {
+    const HPA: &str = "class: hpa.autoscaling.knative.dev";
+    let folder = Folder::new();
+    folder.write("load.csv", "time,rps\n0,300\n60,0\n180,0\n");
+    let load = "--trace load.csv --set request-duration=1s --set cpu-per-request=10ms";
+    let write_service = |annotations: &str| {
+        let annotations = annotations.split(", ").map(|pair| format!("autoscaling.knative.dev/{pair}"));
+        let annotations = Vec::from_iter(annotations).join(", ");
+        let template =
+            format!("{{metadata: {{annotations: {{{annotations}}}}}, spec: {{containers: [{{command: [sleep]}}]}}}}");
+        let head = "apiVersion: serving.knative.dev/v1\nkind: Service\nmetadata: {name: shop}";
+        folder.write("service.yaml", format!("{head}\nspec: {{template: {template}}}\n"));
+    };
+    let is_valid_for_up = || {
+        let mut check = Command::new(binaries::zeroscale().unwrap());
+        check.args(["check", "--state-dir=state", "service.yaml"]).current_dir(folder.0.path());
+        check.output().unwrap().status.success()
+    };
+    for (annotations, scenario) in [
+        (format!("{HPA}, target: '70'"), "{metric: cpu, target: 70}"),
+        (format!("{HPA}, target: '69.5'"), "{metric: cpu, target: 70}"),
+        (HPA.to_owned(), "{metric: cpu}"),
+        ("metric: cpu".to_owned(), "{metric: cpu}"),
+        ("class: kpa.autoscaling.knative.dev, target: '0x1p6'".to_owned(), "{target: 64}"),
+        ("maxScale: '9', max-scale: '+2', window: .5m".to_owned(), "{max-scale: 2, window: 30s}"),
+    ] {
+        write_service(&annotations);
+        folder.write("plain.yaml", scenario);
+        let [service, plain] = ["service.yaml", "plain.yaml"].map(|file| {
+            let mut run = folder.runs(&format!("{file} {load}")).remove(0);
+            run["settings"].take();
+            run
+        });
+        assert!(is_valid_for_up() && service == plain, "{annotations}: {service}\n{plain}");
+    }
+    for (annotations, key) in [
+        (format!("{HPA}, metric: rps"), "metric"),
+        ("class: kpa.autoscaling.knative.dev, metric: cpu".to_owned(), "metric"),
+        ("class: keda.example".to_owned(), "class"),
+        ("window: '60'".to_owned(), "window"),
+        ("targetUtilizationPercentage: 70%".to_owned(), "targetUtilizationPercentage"),
+    ] {
+        write_service(&annotations);
+        let output = folder.run(&format!("service.yaml {load}"));
+        let error = String::from_utf8(output.stderr).unwrap();
+        assert!(!is_valid_for_up() && !output.status.success(), "{annotations}");
+        assert!(error.contains(&format!("autoscaling.knative.dev/{key}")), "{annotations}: {error}");
+    }
+}
+
+#[test]
+fn a_flag_that_sets_a_section_is_shown_one_of_its_keys() {
+    let error = String::from_utf8(Folder::new().run("s.yaml --set load.steps={0s:1}").stderr).unwrap();
+    assert!(error.contains("such as load.steps.0s=1"), "{error}");
+}
+
+#[test]
 fn a_longer_idle_time_saves_less_and_makes_fewer_requests_wait() {
     let folder = Folder::new();
     let line = |minute| format!("::1 - - [04/May/2026:09:{minute:02}:00 +0000] \"GET / HTTP/1.1\" 200 5\n");
