@@ -11,6 +11,7 @@ pub(super) const LOCAL_COMMAND: &str = "zeroscale.dev/local-command";
 pub(super) const SLEEP_AFTER: &str = "zeroscale.dev/sleep-after";
 pub(super) const PORT: &str = "zeroscale.dev/port";
 pub(super) const HOSTS: &str = "zeroscale.dev/hosts";
+pub(super) const REWRITE: &str = "zeroscale.dev/rewrite";
 const STATIC_RESPONSES: &str = "zeroscale.dev/static-responses";
 const WAITING_PAGE: &str = "zeroscale.dev/waiting-page";
 const AFFINITY: &str = "zeroscale.dev/affinity";
@@ -18,11 +19,12 @@ pub(super) const GUARDS: &str = "zeroscale.dev/guards";
 pub(super) const WORKER: &str = "zeroscale.dev/worker";
 pub(super) const TRIGGERS: &str = "zeroscale.dev/triggers";
 pub(super) const NEEDS: &str = "zeroscale.dev/needs";
-const OURS: [&str; 11] = [
+const OURS: [&str; 12] = [
     LOCAL_COMMAND,
     SLEEP_AFTER,
     PORT,
     HOSTS,
+    REWRITE,
     STATIC_RESPONSES,
     WAITING_PAGE,
     AFFINITY,
@@ -32,7 +34,7 @@ const OURS: [&str; 11] = [
     NEEDS,
 ];
 /// Those that mean nothing without requests.
-pub(super) const OF_REQUESTS: [&str; 6] = [PORT, HOSTS, STATIC_RESPONSES, WAITING_PAGE, AFFINITY, GUARDS];
+pub(super) const OF_REQUESTS: [&str; 7] = [PORT, HOSTS, REWRITE, STATIC_RESPONSES, WAITING_PAGE, AFFINITY, GUARDS];
 
 const AUTOSCALING: &str = "autoscaling.knative.dev/";
 

@@ -10,6 +10,7 @@ use super::yaml::{Blame, Errors};
 use super::{revision, urls};
 use crate::instance::sockets::Sockets;
 use activator::Activator;
+use http::uri::Authority;
 use routes::config::{Listener, Port, RouteConfig};
 use routes::guards::Guards;
 use routes::rule::{Audience, Route, Rule};
@@ -143,7 +144,7 @@ impl Ports {
             let Some((shares, published)) = traffic.get(name).zip(access.services.get(name)) else { continue };
             let guards = published.guards.as_ref();
             let public = route(name, shares, guards, Audience::Public);
-            by_host.extend(named_routes(name, shares, published, &public));
+            by_host.extend(named_routes(name, shares, published, service.rewritten_host.as_ref()));
             by_port.extend(published.port.map(|number| (number, vec![(Host::Any, public)])));
             let internal = route(name, shares, None, Audience::Siblings { skips_guards: guards.is_some() });
             by_port.extend(self.internal.get(name).map(|number| (*number, vec![(Host::Any, internal)])));
@@ -173,17 +174,30 @@ impl Ports {
     }
 }
 
-/// The routes for the names that we give a service, and `public` for its hosts. Of two for one name the first counts.
-fn named_routes(name: &str, shares: &[Share], published: &Published, public: &Arc<Route>) -> Vec<(Host, Arc<Route>)> {
+/// The routes for the names that we give a service, and for its hosts. Of two for one name the first counts.
+fn named_routes(
+    name: &str,
+    shares: &[Share],
+    published: &Published,
+    rewritten_host: Option<&Authority>,
+) -> Vec<(Host, Arc<Route>)> {
+    let guards = published.guards.as_ref();
+    let listed = |shares: &[Share]| {
+        let mut route = Arc::unwrap_or_clone(route(name, shares, guards, Audience::Public));
+        route.rules.iter_mut().for_each(|rule| rule.filters.host = rewritten_host.cloned());
+        Arc::new(route)
+    };
     let mut targets = vec![(local_host(name, None), shares.to_vec())];
     for share in shares.iter().filter(|share| share.tag.is_some()) {
         targets.push((local_host(name, share.tag.as_deref()), vec![Share { percent: 100, ..share.clone() }]));
     }
     let mut routes = Vec::new();
     for (host, shares) in targets {
-        let audience = if published.hosts.contains(&host) { Audience::Public } else { Audience::ThisMachine };
-        routes.push((host, route(name, &shares, published.guards.as_ref(), audience)));
+        let is_listed = published.hosts.contains(&host);
+        let route = if is_listed { listed(&shares) } else { route(name, &shares, guards, Audience::ThisMachine) };
+        routes.push((host, route));
     }
+    let public = listed(shares);
     routes.extend(published.hosts.iter().map(|host| (host.clone(), public.clone())));
     routes
 }

@@ -1,6 +1,7 @@
 //! Reads a container's readiness and startup probes.
 
 use super::manifest::local_host;
+use super::service::Service;
 use super::yaml::{self, Field};
 use http::{HeaderName, HeaderValue};
 use routes::Host;
@@ -49,11 +50,13 @@ impl Probe {
     }
 }
 
-/// The names that a service's HTTP probes try: the first that it is published under, and its name on this machine.
-pub(super) fn hosts(service: &str, published: &[Host]) -> Vec<HeaderValue> {
-    let first = published.iter().find(|host| matches!(host, Host::Exact(_))).cloned();
-    let names = first.into_iter().chain([local_host(service, None)]);
-    names.filter_map(|name| name.to_string().parse().ok()).collect()
+/// The names that a service's HTTP probes try: what the app gets for the first that it is published under, and its
+/// name on this machine.
+pub(super) fn hosts(name: &str, service: &Service) -> Vec<HeaderValue> {
+    let first = service.hosts.iter().find(|host| matches!(host, Host::Exact(_))).map(Host::to_string);
+    let published = service.rewritten_host.as_ref().map(ToString::to_string).or(first);
+    let names = published.into_iter().chain([local_host(name, None).to_string()]);
+    names.filter_map(|name| name.parse().ok()).collect()
 }
 
 /// The field that keeps a probe from running locally, and why. `ports` are the names of the container's own.

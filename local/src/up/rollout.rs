@@ -277,7 +277,7 @@ impl Rollout {
             let form = described.map(|service| service.form).unwrap_or_default();
             let needs = self.needs_of(service);
             let has_triggers = triggers.is_some();
-            let hosts = described.map(|described| probe::hosts(service, &described.hosts)).unwrap_or_default();
+            let hosts = described.map(|described| probe::hosts(service, described)).unwrap_or_default();
             for Share { revision, .. } in serving.iter().chain(next) {
                 let Some(template) = self.ledger.template(service, revision).cloned() else { continue };
                 let standby = pending.is_some_and(|pending| pending.stops_first) && !names(next, revision);

@@ -61,6 +61,7 @@ fn of_other(key: &str) -> Value {
         "hosts" => {
             (words, "The names under which other machines reach the service, such as `shop.example, *.shop.example`")
         }
+        "rewrite" => (mapping, "The `Host` that the app gets for the names in `hosts`, such as `{host: localhost}`"),
         "guards" => (mapping, "Who may reach the service. See docs/reference/guards.md"),
         "needs" => (list, "The services that wake and sleep with this one. See docs/tasks/database.md"),
         "worker" => (json!({"type": "boolean"}), "The command serves no requests. See docs/tasks/queue.md#workers"),

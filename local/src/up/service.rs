@@ -1,6 +1,6 @@
 //! One service of the manifest, and the checks that apply however it was written.
 
-use super::annotations::{HOSTS, NEEDS, OF_REQUESTS, Own, PORT, WORKER};
+use super::annotations::{HOSTS, NEEDS, OF_REQUESTS, Own, PORT, REWRITE, WORKER};
 use super::defaults::Defaults;
 use super::mistakes::Mistake;
 use super::name::Name;
@@ -12,6 +12,7 @@ use super::triggers::{self, Sources, Triggers};
 use super::yaml::{self, Field};
 use super::{guards, needs, revision};
 use crate::settings::{not_for_containers, refusal_for_run_command};
+use http::uri::Authority;
 use knative::annotations::without_cluster;
 use model::compat::Compat;
 use routes::Host;
@@ -42,6 +43,8 @@ pub(super) struct Service {
     pub(super) traffic: Vec<Target>,
     /// The names that it is published under.
     pub(super) hosts: Vec<Host>,
+    /// The `Host` that the app gets in place of one of `hosts`.
+    pub(super) rewritten_host: Option<Authority>,
     pub(super) port: Option<(u16, String)>,
     pub(super) rules: Option<Arc<ServiceRules>>,
     /// They do not apply to its siblings' requests.
@@ -113,13 +116,15 @@ impl Draft<'_> {
             fields.filter(yaml::is_set).for_each(|field| field.error("a worker serves no requests"));
         }
         let (name, place) = name?;
+        let hosts = hosts(&own.get(HOSTS));
         let mut service = Service {
             place,
             source: context.source.clone(),
             form: own.form(),
             templates: vec![(None, Arc::new(template))],
             traffic: Target::all_to_latest(),
-            hosts: hosts(&own.get(HOSTS)),
+            rewritten_host: rewritten_host(&own.get(REWRITE), &hosts),
+            hosts,
             port: port(&own.get(PORT)).map(|port| (port, own.get(PORT).place())),
             rules: Some(own.rules()).filter(|rules| *rules != ServiceRules::default()).map(Arc::new),
             worker,
@@ -178,4 +183,29 @@ pub(super) fn hosts(field: &Field<'_>) -> Vec<Host> {
     // `*.example` is not valid YAML, so only a JSON array is parsed again.
     let is_array = field.words().first().is_some_and(|first| first.starts_with("[\""));
     if is_array { field.embedded(parse) } else { parse(field) }.unwrap_or_default()
+}
+
+/// An app may check its `Host` against DNS rebinding. A rewrite disables that check, so it applies only to names that
+/// the owner has listed.
+fn rewritten_host(field: &Field<'_>, hosts: &[Host]) -> Option<Authority> {
+    let host = field.embedded(|rewrite| {
+        if !rewrite.is_mapping() {
+            return rewrite.invalid("must be a mapping, such as {host: localhost}");
+        }
+        let field = rewrite.clone().only("host").get("host").required();
+        let text = field.text()?.trim();
+        let is_plain = |host: &Authority| {
+            let is_whole = host.port_u16().is_some() || host.host() == text;
+            is_whole && !text.contains('@') && matches!(host.host().parse(), Ok(Host::Exact(_)))
+        };
+        let host = text.parse().ok().filter(is_plain);
+        host.or_else(|| field.invalid(format_args!("{text:?} is not a host such as localhost or localhost:8000")))
+    })?;
+    if hosts.is_empty() {
+        return field.invalid("applies only to the names in hosts, and there are none");
+    }
+    if hosts.contains(&Host::Any) {
+        return field.invalid("cannot be combined with the host `*`, or any web page could reach the app");
+    }
+    Some(host)
 }

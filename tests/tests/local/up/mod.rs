@@ -18,6 +18,7 @@ mod one_copy;
 mod ports;
 mod probes;
 mod real_apps;
+mod rewrite;
 mod room;
 mod server;
 mod serving;
