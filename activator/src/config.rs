@@ -74,6 +74,9 @@ pub struct Config {
     /// The callback for a revision's first request. Without one, the activator logs the request that wakes a revision.
     #[doc(hidden)]
     pub on_first_request: Option<FirstRequestListener>,
+    /// The callback for an app's own 503 to a request that has waited for a wake-up.
+    #[doc(hidden)]
+    pub on_unavailable_wake: Option<RevisionListener>,
     /// A test that distinguishes the sockets of apps from those of other local clients. It is set if apps run as the
     /// activator's user.
     #[doc(hidden)]
@@ -87,6 +90,10 @@ pub type SocketTest = Arc<dyn Fn(u32) -> bool + Send + Sync>;
 /// A callback that gets a description of the first request for an idle revision. It runs on the request path.
 #[doc(hidden)]
 pub type FirstRequestListener = Arc<dyn Fn(&RevisionId, String) + Send + Sync>;
+
+/// A callback that runs on the request path.
+#[doc(hidden)]
+pub type RevisionListener = Arc<dyn Fn(&RevisionId) + Send + Sync>;
 
 /// A platform's routes, and where their ports listen.
 #[derive(Clone)]
@@ -182,6 +189,7 @@ impl Config {
             auth_servers,
             pod_roots: None,
             on_first_request: None,
+            on_unavailable_wake: None,
             may_be_app: None,
         }
     }

@@ -68,7 +68,7 @@ pub struct Outcomes {
     /// The time from a request's arrival to the head of the app's response. It is `None` before the first response.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request_latency: Option<Percentiles>,
-    /// The duration of the cold starts. It is `None` before the first cold start.
+    /// The time from the first request to the first ready pod. It is `None` before the first cold start.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cold_start_latency: Option<Percentiles>,
     /// What became of the latest requests. It is `None` after five minutes without requests.
@@ -189,7 +189,9 @@ impl Events {
     /// Records a cold start that has just ended.
     pub(crate) fn cold_start(&mut self, phases: [Duration; PHASES.len()]) {
         self.cold_start_count += 1;
-        self.cold_start_latency.record(phases.iter().sum());
+        // The later phases belong to the request that waited.
+        let [signal, order, start, ..] = phases;
+        self.cold_start_latency.record(signal + order + start);
         self.cold_starts.truncate(COLD_STARTS_MAX - 1);
         self.cold_starts.push_front(ColdStart { ended_at: clock::now(), phases });
     }

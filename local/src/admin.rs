@@ -32,6 +32,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 pub(crate) use report::Source;
 use runtime::net::accept;
 use runtime::shutdown::Shutdown;
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -227,6 +228,10 @@ impl Reports for Source {
 
     async fn metrics(&self) -> Page {
         admin::prometheus(self.exposition())
+    }
+
+    fn obstacles(&self) -> BTreeMap<String, String> {
+        Source::obstacles(self)
     }
 
     fn health(&self) -> Page {

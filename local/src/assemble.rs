@@ -127,13 +127,14 @@ pub(crate) fn start(
     config.rest_after_exit = settings.compat == Compat::Better;
     let secret = Secret::random().context("the system has no random numbers")?;
     config.sidecar_secret = Some(secret.clone());
+    let activities = Activities::default();
+    config.activity = Some(Arc::new(activities.clone()));
     let logs = Arc::<Mutex<Logs>>::default();
     let known = Arc::<OnceLock<Control>>::default();
     config.output.sink = keeping(config.output.sink, logs.clone(), known.clone());
     let (Platform { world: snapshots, orders, ended }, pods) =
         supervisor::setup::start(config, links, platform_stop.clone()).context("cannot start the process platform")?;
     let _ = known.set(pods.clone());
-    let activities = Activities::default();
     let stopping = CancellationToken::new();
     let sidecars = Sidecars {
         workers: workers.clone(),
@@ -161,6 +162,8 @@ pub(crate) fn start(
     let telemetry = Sending::start(settings.observe.clone(), setup);
     config.observer = telemetry.observer.clone();
     config.on_first_request = Some(naming_wakers(autoscaler.clone()));
+    let platform = pods.clone();
+    config.on_unavailable_wake = Some(Arc::new(move |revision| platform.woke_unavailable(revision)));
     http_proxy::admission::memory::set_limit(settings.memory_limit.unwrap_or_else(|| default_memory_limit(&config)));
     let activator = Activator::with_config(config, sink.clone(), holding);
     let links = activator::serve::Links { world: snapshots.clone(), workers };

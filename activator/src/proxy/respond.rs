@@ -76,6 +76,9 @@ pub(super) fn respond(
     let resources = Resources::take(permit, &mut ctx.admission, guarded);
     if let Some(cold_start) = &ctx.cold_start {
         cold_start.record_response(&mut parts.headers, &shared.metrics, &ctx.revision, &mut ctx.session.telemetry);
+        if parts.status == StatusCode::SERVICE_UNAVAILABLE && !parts.headers.contains_key(headers::REASON) {
+            shared.config.on_unavailable_wake.iter().for_each(|callback| callback(&ctx.revision.id));
+        }
     }
     // The upstream's HTTP version must not leak into the client's connection.
     parts.version = Version::HTTP_11;

@@ -159,7 +159,7 @@ impl ColdStart {
             revision.events.lock().cold_start(phases);
             let [signal, order, start, ready, connect, first_byte] = phases.map(|phase| phase.as_micros() as u64);
             let app = self.wake.app_start().map(|duration| duration.as_micros() as u64);
-            tracing::info!(
+            tracing::debug!(
                 revision = %revision.id, signal, order, start, app, ready, connect, first_byte,
                 "cold start, in microseconds"
             );

@@ -11,6 +11,7 @@ use http::{Method, Response, StatusCode, Uri};
 use http_body_util::{Either, Full};
 use runtime::clock;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// A response that is not streamed.
@@ -22,6 +23,10 @@ pub trait Reports {
     fn status(&self, query: &str) -> impl Future<Output = Page> + Send;
     fn metrics(&self) -> impl Future<Output = Page> + Send;
     fn health(&self) -> Page;
+    /// What a pod of each revision waits for, where the platform knows that.
+    fn obstacles(&self) -> BTreeMap<String, String> {
+        BTreeMap::new()
+    }
 }
 
 /// The document that the `autoscaler` program serves at `/status`.
@@ -68,15 +73,15 @@ pub async fn respond(reports: &impl Reports, method: &Method, uri: &Uri) -> Opti
         "/metrics" => reports.metrics().await,
         "/healthz" => reports.health(),
         // The only other shared routes are those under `/why/`.
-        _ => why(reports.autoscaler().clone(), uri.clone()).await,
+        _ => why(reports.autoscaler().clone(), reports.obstacles(), uri.clone()).await,
     };
     Some(page.map(Either::Left))
 }
 
-async fn why(autoscaler: Autoscaler, uri: Uri) -> Page {
+async fn why(autoscaler: Autoscaler, obstacles: BTreeMap<String, String>, uri: Uri) -> Page {
     let now = clock::now();
     in_background(move || {
-        let Some(response) = why_api::answer(&autoscaler, uri.path(), uri.query(), now) else {
+        let Some(response) = why_api::answer_with(&autoscaler, &obstacles, uri.path(), uri.query(), now) else {
             return text_page(StatusCode::NOT_FOUND, "not found\n");
         };
         let code = StatusCode::from_u16(response.code).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);

@@ -64,10 +64,12 @@ pub(crate) struct Row<'a> {
     held: Option<usize>,
     rate: Option<f64>,
     decision: Option<&'a DecisionStatus>,
+    /// The first sentence of `why`, without its subject.
+    state_in_words: Option<String>,
     trouble: Option<&'a str>,
     /// Its last exit, while it keeps crashing.
     crash: Option<&'a str>,
-    /// What its container waits for.
+    /// What keeps one of its pods from being ready.
     obstacle: Option<&'a str>,
     /// The name and the error of each trigger that fails.
     failing_triggers: Vec<(&'a str, &'a str)>,
@@ -141,6 +143,7 @@ impl Service {
             held: None,
             rate: None,
             decision: None,
+            state_in_words: None,
             trouble: None,
             crash: None,
             obstacle: None,
@@ -164,6 +167,7 @@ impl Service {
             held: self.requests.held,
             rate: self.sum(|revision| revision.request_rate),
             decision: self.last_decision(),
+            state_in_words: Some(lead.state_in_words()),
             trouble: self.trouble(),
             crash: self.crash(),
             obstacle: self.revisions.iter().find_map(|revision| revision.obstacle.as_deref()),
@@ -297,7 +301,9 @@ impl Service {
         let ready = self.ready();
         let wanted = self.wanted().unwrap_or(ready);
         let is_held = self.requests.held > Some(0);
-        if ready == 0 && (wanted > 0 || is_held) {
+        if ready == 0 && self.is_local && self.any_revision(Revision::has_unready_pod) {
+            State::NotReady
+        } else if ready == 0 && (wanted > 0 || is_held) {
             State::Waking
         } else if ready > 0 && wanted > 0 && !warnings::of_requests(self.outcomes()).is_empty() {
             State::Degraded

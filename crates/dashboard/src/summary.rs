@@ -14,6 +14,8 @@ pub enum State {
     Degraded,
     Blocked,
     Waking,
+    /// Its pods run, and none passes its probe.
+    NotReady,
     Panic,
     ScalingUp,
     ScalingDown,

@@ -3,7 +3,7 @@
 use activator::traffic::{Outcomes, Traffic};
 use autoscaler::diagnostics::report::RevisionReport;
 use autoscaler::diagnostics::signals::SignalReport;
-use autoscaler::diagnostics::status::LimitStatus;
+use autoscaler::diagnostics::status::{LimitStatus, PodStatus};
 use policy::scaling::limit::LimitKind;
 use serde::{Deserialize, Serialize};
 
@@ -27,7 +27,7 @@ pub struct Revision {
     /// Why its pods' CPU and memory cannot be measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub not_measured: Option<String>,
-    /// What its container waits for.
+    /// What keeps one of its pods from being ready.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub obstacle: Option<String>,
     /// Where other machines can reach a pod past the proxy.
@@ -125,6 +125,12 @@ impl Revision {
     /// Whether its pods cannot start, or keep crashing.
     pub fn is_failing(&self) -> bool {
         self.status.trouble.is_some() || self.crash().is_some()
+    }
+
+    /// Whether a local pod has been ready, and fails its probe now. A pod has no address before that.
+    pub fn has_unready_pod(&self) -> bool {
+        let has_address = |pod: &PodStatus| !pod.address.ends_with(":0");
+        self.status.pods.iter().any(|pod| pod.phase == "starting" && has_address(pod))
     }
 
     /// Set if `max-scale` has lowered the last decision.

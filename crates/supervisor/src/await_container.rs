@@ -5,6 +5,7 @@ use crate::container::existing::{ContainerState, Endpoint};
 use crate::describe;
 use crate::drain::{self, Desired};
 use crate::launch::Launched;
+use crate::obstacle::Obstacle;
 use crate::pod::{Failure, PodEvent, PodTask, RunEnd};
 use crate::workload::Workload;
 use model::world::TroubleKind;
@@ -22,6 +23,7 @@ pub(super) async fn endpoint(pod: &PodTask, launched: &mut Launched) -> Result<O
     };
     let is_job = pod.app.container.as_ref().is_some_and(|container| container.is_job);
     let mut desired = pod.desired.clone();
+    let obstacle = Obstacle::of(pod);
     loop {
         let state = container.state.borrow_and_update().clone();
         let (step, deadline) = match state {
@@ -35,6 +37,10 @@ pub(super) async fn endpoint(pod: &PodTask, launched: &mut Launched) -> Result<O
             ContainerState::Completed => return Ok(None),
             _ => return Err(RunEnd::Ended(container.ended().await)),
         };
+        match deadline {
+            Some(_) => obstacle.set(format!("its container has yet to {step}")),
+            None => obstacle.clear(),
+        }
         // A migration that is cut short may leave its database half changed.
         let is_migrating = is_job && deadline.is_some();
         let stopped = async {

@@ -13,6 +13,7 @@ use model::service::{Dependency, ServiceSpec};
 use model::world::{Holding, PodName, Routes};
 use runtime::net::fds::Budget;
 use std::ffi::OsString;
+use std::fmt::Debug;
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -49,6 +50,23 @@ pub struct Config {
     pub sidecar_secret: Option<Secret>,
     /// The process's descriptors, which the pods draw on too.
     pub fds: Budget,
+    /// Without it, no pod counts as busy.
+    pub activity: Option<Arc<dyn Activity>>,
+}
+
+/// Tells what the pods are doing, which only their sidecars know.
+pub trait Activity: Debug + Send + Sync {
+    fn work(&self, pod: &PodName) -> Work;
+}
+
+/// What may keep an app from responding to its probe.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Work {
+    None,
+    /// A stream, a WebSocket or use of the CPU. A hung app may keep these up for ever.
+    Endless,
+    /// A request or a busy lease. If the app hangs, a timeout ends it.
+    Finite,
 }
 
 impl Config {
@@ -67,6 +85,7 @@ impl Config {
             rest_after_exit: false,
             sidecar_secret: None,
             fds: Budget::unlimited(),
+            activity: None,
         }
     }
 }
@@ -107,8 +126,8 @@ pub struct App {
     pub startup: Option<Startup>,
     pub readiness: Check,
     pub probing: Probing,
-    /// A pod that takes longer to start, or stays unready for as long, is replaced. One whose port
-    /// has closed is replaced sooner.
+    /// A pod that takes longer to start, or stays unready for as long without work, is replaced. One whose
+    /// port has closed is replaced sooner.
     pub start_timeout: Duration,
     /// Pods to start before the autoscaler first sets a pod count.
     pub initial: u32,

@@ -1,8 +1,9 @@
 //! Changes and inspects a running process platform.
 
-use crate::config::App;
+use crate::config::{App, Check};
 use crate::container::existing::ContainerRequest;
 use crate::container::{ContainerCgroup, Located};
+use crate::describe;
 use crate::drain::Urgency;
 use crate::history::History;
 use crate::inspect::Tree;
@@ -89,6 +90,8 @@ pub(super) struct Registry {
     /// The revisions whose app has listened on its container's port.
     pub(super) pinned: BTreeSet<RevisionId>,
     pub(super) histories: BTreeMap<RevisionId, History>,
+    /// What keeps each pod from being ready, and the pod's revision.
+    pub(super) obstacles: BTreeMap<PodName, (RevisionId, String)>,
     pub(super) environment: Vec<(OsString, OsString)>,
     /// Starts the existing containers.
     pub(super) engine: Option<mpsc::Sender<ContainerRequest>>,
@@ -142,6 +145,30 @@ impl Control {
     /// Of the revisions that have one.
     pub fn histories(&self) -> BTreeMap<RevisionId, History> {
         self.registry.lock().histories.clone()
+    }
+
+    /// What a pod of each revision waits for, as a clause. [`History::obstacle`] comes before a probe.
+    pub fn obstacles(&self) -> BTreeMap<RevisionId, String> {
+        let registry = self.registry.lock();
+        let of_pods = registry.obstacles.values().cloned();
+        let of_containers =
+            registry.histories.iter().filter_map(|(id, history)| Some((id.clone(), history.obstacle.clone()?)));
+        of_pods.chain(of_containers).collect()
+    }
+
+    /// Notes that an app has responded 503 to a request that woke it. If nothing but its port is probed, the log gets
+    /// one hint.
+    pub fn woke_unavailable(&self, revision: &RevisionId) {
+        let mut registry = self.registry.lock();
+        let Some(app) = registry.apps.get(revision).cloned() else { return };
+        let mut checks = app.startup.iter().map(|startup| &startup.check).chain([&app.readiness]);
+        if checks.any(|check| *check != Check::Tcp) {
+            return;
+        }
+        let history = registry.histories.entry(revision.clone()).or_default();
+        if !std::mem::replace(&mut history.has_readiness_hint, true) {
+            tracing::warn!(%revision, "{}", describe::readiness_hint(&app));
+        }
     }
 
     /// Sets [`History::obstacle`], and returns whether it has changed.

@@ -101,7 +101,6 @@ pub(super) fn second_copy(app: &App) -> String {
 
 /// What to do about an app that opened `listeners` instead of `port` on loopback.
 pub(super) fn port_hint(app: &App, port: u16, listeners: &BTreeSet<SocketAddr>) -> String {
-    const SHOWN_MAX: usize = 8;
     let start_timeout = app.form.name("start-timeout");
     if app.container.is_some() {
         let advice = "make it listen on 0.0.0.0, or name its port in the label zeroscale.dev/container-port";
@@ -110,19 +109,48 @@ pub(super) fn port_hint(app: &App, port: u16, listeners: &BTreeSet<SocketAddr>) 
     if app.is_in_container() {
         return format!("; raise {start_timeout}, or publish the container's port, as in -p 127.0.0.1:{{port}}:8000");
     }
-    let advice = match app.form {
+    let advice = port_advice(app, port, listeners);
+    match listeners.is_empty() {
+        true => format!("; raise {start_timeout}, {advice}"),
+        false => format!("; it listens on {}: {advice}", addresses(listeners)),
+    }
+}
+
+/// Like [`port_hint`], for an app that may still open `port`. Empty if it has no listener.
+pub(super) fn other_port_hint(app: &App, port: u16, listeners: &BTreeSet<SocketAddr>) -> String {
+    if listeners.is_empty() {
+        return String::new();
+    }
+    format!("; it listens on {}; if it serves there, {}", addresses(listeners), port_advice(app, port, listeners))
+}
+
+fn port_advice(app: &App, port: u16, listeners: &BTreeSet<SocketAddr>) -> &'static str {
+    match app.form {
         _ if listeners.iter().any(|address| address.port() == port || Some(address.port()) == app.container_port) => {
             "make it listen on 127.0.0.1 or ::1"
         }
         Form::Knative => "make it use $PORT, or declare its port as containerPort",
         Form::Keys | Form::Labels => "make it use $PORT, or set app-port",
         Form::Flags => "make it use $PORT or {port}, or set --app-port",
-    };
-    let shown: Vec<String> = listeners.iter().take(SHOWN_MAX).map(SocketAddr::to_string).collect();
-    match shown.is_empty() {
-        true => format!("; raise {start_timeout}, {advice}"),
-        false => format!("; it listens on {}: {advice}", shown.join(", ")),
     }
+}
+
+pub(super) fn addresses(listeners: &BTreeSet<SocketAddr>) -> String {
+    const SHOWN_MAX: usize = 8;
+    Vec::from_iter(listeners.iter().take(SHOWN_MAX).map(SocketAddr::to_string)).join(", ")
+}
+
+/// What to do about an app that has taken a request before it could serve it.
+pub(super) fn readiness_hint(app: &App) -> String {
+    let setting = if app.form == Form::Knative {
+        "readinessProbe.httpGet.path".to_owned()
+    } else {
+        app.form.name("readiness-path")
+    };
+    format!(
+        "the app responded 503 to the request that woke it; if it opens its port while it is still loading, set \
+         {setting} to a path that fails until then, such as /health"
+    )
 }
 
 /// A suffix that quotes the app's last line on stderr. Some apps print their fatal error on stdout, so that

@@ -3,7 +3,7 @@
 use crate::Shared;
 use crate::config::App;
 use crate::control::Registry;
-use crate::inspect::{self, Listener, Tree};
+use crate::listeners;
 use crate::pod::PodTask;
 use model::revision::RevisionId;
 use model::world::PodName;
@@ -12,14 +12,11 @@ use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::task::spawn_blocking;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::sleep;
 use tracing::warn;
 
 /// The pauses before each look at a ready process. The first lets the held requests pass, and a worker may listen late.
 const PAUSES: [Duration; 3] = [Duration::from_millis(200), Duration::from_secs(2), Duration::from_secs(30)];
-/// The least time between two reads of the host's listeners, which cost more with each pod.
-const READ_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Tells the log and `status` about one pod.
 pub(crate) struct Exposure {
@@ -68,26 +65,7 @@ pub(crate) async fn watch(pod: &PodTask, pid: Option<u32>, port: Option<u16>) ->
 }
 
 async fn open_address(pid: Option<u32>, port: Option<u16>) -> Option<SocketAddr> {
-    let listeners = open_listeners().await;
-    let own = spawn_blocking(move || Tree::of(pid).own_among(&listeners)).await.ok()?;
-    own.into_iter().min_by_key(|address| Some(address.port()) != port)
-}
-
-/// Returns the host's listeners that are not on loopback, as of this call or later. Calls that wait together share a read.
-async fn open_listeners() -> Arc<[Listener]> {
-    static LAST_READ: tokio::sync::Mutex<Option<(Instant, Arc<[Listener]>)>> = tokio::sync::Mutex::const_new(None);
-    let called = Instant::now();
-    let mut last_read = LAST_READ.lock().await;
-    if let Some((read_at, listeners)) = &*last_read {
-        if *read_at >= called {
-            return listeners.clone();
-        }
-        sleep_until(*read_at + READ_INTERVAL).await;
-    }
-    let read_at = Instant::now();
-    let all = spawn_blocking(inspect::all_listeners).await.unwrap_or_default();
-    let open: Arc<[Listener]> =
-        all.into_iter().filter(|(address, _)| !address.ip().to_canonical().is_loopback()).collect();
-    *last_read = Some((read_at, open.clone()));
-    open
+    let own = listeners::of_process(pid).await.into_iter();
+    let open = own.filter(|address| !address.ip().to_canonical().is_loopback());
+    open.min_by_key(|address| Some(address.port()) != port)
 }

@@ -1,7 +1,9 @@
 //! Watches a pod that has become ready, until it needs replacing.
 
-use crate::config::Check;
+use crate::config::{Check, Work};
+use crate::drain::drain_limit;
 use crate::exec::Exec;
+use crate::obstacle::Obstacle;
 use crate::owner::Owner;
 use crate::pod::{PodEvent, PodTask};
 use crate::probe::{Miss, Probe};
@@ -32,15 +34,33 @@ pub(super) struct Watched {
     pub(super) exec: Arc<Exec>,
 }
 
-/// Reports changes of readiness, and returns when the pod has been unready for too long.
+/// A time in which a pod fails its probes.
+struct Unready {
+    since: Instant,
+    /// When it last had work that explains the failures, or else `since`.
+    idle_since: Instant,
+}
+
+/// Whether `work` explains why a pod has been unready for so long. An app with one worker cannot respond to a probe
+/// while it works. Endless work counts for as long as a drain would wait for it.
+fn is_busy(work: Work, unready_for: Duration, drain_limit: Duration) -> bool {
+    match work {
+        Work::None => false,
+        Work::Endless => unready_for < drain_limit,
+        Work::Finite => true,
+    }
+}
+
+/// Reports changes of readiness, and returns when the pod has been unready for too long without being busy.
 pub(super) async fn watch(pod: &PodTask, watched: Watched) {
     let Watched { app, sidecar, start_took, mut owner, exec } = watched;
     let probing = pod.probing();
     let start_timeout = pod.app.start_timeout;
     let mut last_passed = Instant::now();
-    let mut unready_since: Option<Instant> = None;
+    let mut unready: Option<Unready> = None;
+    let obstacle = Obstacle::of(pod);
     loop {
-        sleep(if unready_since.is_some() { probing.period.min(UNREADY_PERIOD) } else { probing.period }).await;
+        sleep(if unready.is_some() { probing.period.min(UNREADY_PERIOD) } else { probing.period }).await;
         if let Some(owner) = &mut owner
             && let Err(cause) = owner.check(app).await
         {
@@ -54,7 +74,8 @@ pub(super) async fn watch(pod: &PodTask, watched: Watched) {
         };
         let Err(miss) = outcome else {
             last_passed = Instant::now();
-            if unready_since.take().is_some() {
+            if unready.take().is_some() {
+                obstacle.clear();
                 info!(pod = %pod.name, "pod ready again");
                 pod.report(PodEvent::Ready { address: sidecar, start_took }).await;
             }
@@ -68,14 +89,21 @@ pub(super) async fn watch(pod: &PodTask, watched: Watched) {
         let closed = miss == Miss::Refused;
         let limit = if closed { start_timeout.min(REOPEN_TIMEOUT + start_took * 2) } else { start_timeout };
         let cause = if closed { "its port is closed" } else { "its readiness probe fails" };
-        if unready_since.is_some_and(|since| since.elapsed() >= limit) {
-            return warn!(pod = %pod.name, cause, "replacing the pod: not ready for {limit:.1?}");
-        }
         let failed = closed || last_passed.elapsed() >= probing.period.saturating_mul(probing.failures);
-        if failed && unready_since.is_none() {
-            unready_since = Some(Instant::now());
+        if failed && unready.is_none() {
+            unready = Some(Unready { since: Instant::now(), idle_since: Instant::now() });
             warn!(pod = %pod.name, cause, "pod no longer ready");
             pod.report(PodEvent::Unready).await;
+        }
+        let Some(Unready { since, idle_since }) = &mut unready else { continue };
+        let work = pod.shared.config.activity.as_ref().map_or(Work::None, |activity| activity.work(&pod.name));
+        if !closed && is_busy(work, since.elapsed(), drain_limit(&pod.app.spec)) {
+            *idle_since = Instant::now();
+            obstacle.set("it is busy, and gets new requests once it passes its readiness probe again".to_owned());
+        } else if idle_since.elapsed() < limit {
+            obstacle.set(format!("{cause}; it is replaced if that lasts for {limit:.0?}"));
+        } else {
+            return warn!(pod = %pod.name, cause, "replacing the pod: not ready for {:.1?}", since.elapsed());
         }
     }
 }

@@ -16,6 +16,12 @@ pub struct History {
     pub last_exit: Option<(Instant, String)>,
     /// The last two crashes, newest first.
     crashes: [Option<Instant>; 2],
+    /// When a process first became ready after the last crash.
+    ready_since: Option<Instant>,
+    /// How long the app had been ready before that crash.
+    lasted: Duration,
+    /// Whether the log has advised a readiness path.
+    pub(super) has_readiness_hint: bool,
     /// What its container waits for, as a sentence.
     pub obstacle: Option<String>,
     /// Where other machines can reach its last pod, as a sentence.
@@ -41,10 +47,19 @@ impl History {
         self.restarts = self.restarts.saturating_add(1);
         self.crashes = [Some(now), self.crashes[0]];
         self.last_exit = Some((now, text.to_owned()));
+        self.lasted = self.ready_since.take().map_or(Duration::ZERO, |since| now - since);
     }
 
+    pub(super) fn became_ready(&mut self, now: Instant) {
+        self.ready_since.get_or_insert(now);
+    }
+
+    /// A loop is over once a process has clearly outlasted the one that crashed last.
     pub fn is_crashing(&self, now: Instant) -> bool {
-        matches!(self.crashes, [Some(last), Some(before)] if now - last < LOOP_TIME && last - before < LOOP_TIME)
+        let has_looped =
+            matches!(self.crashes, [Some(last), Some(before)] if now - last < LOOP_TIME && last - before < LOOP_TIME);
+        let has_recovered = self.ready_since.is_some_and(|since| now - since > self.lasted * 2);
+        has_looped && !has_recovered
     }
 }
 
@@ -62,5 +77,19 @@ mod tests {
             assert_eq!(history.is_crashing(at(seconds + 1)), is_crashing, "{seconds}");
         }
         assert!(!history.is_crashing(at(190)) && history.restarts == 3);
+    }
+
+    #[test]
+    fn a_loop_ends_when_a_process_has_been_ready_for_twice_as_long_as_the_last() {
+        let began = Instant::now();
+        let at = |seconds| began + Duration::from_secs(seconds);
+        for (last_ready, recovered) in [(None, 12), (Some(7), 18)] {
+            let mut history = History::default();
+            history.crashed("it exited", at(0));
+            last_ready.into_iter().for_each(|seconds| history.became_ready(at(seconds)));
+            history.crashed("it exited", at(10));
+            history.became_ready(at(11));
+            assert!(history.is_crashing(at(recovered - 1)) && !history.is_crashing(at(recovered)), "{last_ready:?}");
+        }
     }
 }

@@ -9,10 +9,10 @@ use crate::drain::{self, Desired};
 use crate::exec::Exec;
 use crate::health::Watched;
 use crate::history::History;
-use crate::inspect::Tree;
 use crate::launch::Launched;
 use crate::owner::{ContainerPort, Owner};
-use crate::probe::{Miss, Probe};
+use crate::probe::Probe;
+use crate::progress::{self, Progress};
 use crate::readiness::{Forwarder, Passed, until_passed};
 use crate::reaper::{End, Exit};
 use crate::{Shared, await_container, describe, doze, exposure, health, worker};
@@ -205,6 +205,7 @@ impl PodTask {
             }
             RunEnd::PortTaken(text) => {
                 self.stop_process(&mut launched).await;
+                launched.finish_output().await;
                 let is_run = self.app.form == Form::Flags;
                 let advice = if is_run { "; if the command has it started, set --app-port" } else { "" };
                 self.count_failure(format!("`{}` cannot serve: {text}{advice}", launched.command), false).await;
@@ -254,7 +255,8 @@ impl PodTask {
         address: SocketAddr,
         start_took: Duration,
     ) {
-        info!(pod = %self.name, pid, port, took_ms = start_took.as_secs_f64() * 1e3, "pod ready");
+        info!(pod = %self.name, pid, port, took_ms = start_took.as_millis() as u64, "pod ready");
+        self.note(|history| history.became_ready(Instant::now()));
         let started = StartedPod { revision: self.app.revision.clone(), pid, container };
         self.shared.registry.lock().started.insert(self.name.clone(), started);
         self.report(PodEvent::Ready { address, start_took }).await;
@@ -269,6 +271,7 @@ impl PodTask {
         let progress = Mutex::new(Progress::default());
         let probed = async {
             let pid = started.await;
+            progress.lock().pid = pid;
             let passed = self.probe(endpoint, pid, &exec, &progress).await;
             // The user vouches for a fixed port, which a daemon may open for the command.
             let root = if self.app.fixed_port.is_none() { pid.or(endpoint.owner) } else { None };
@@ -299,8 +302,9 @@ impl PodTask {
             end = launched.process.ended() => Err(RunEnd::Ended(end)),
             () = drain::stop_requested(&mut desired) => Err(RunEnd::Stop),
             outcome = timeout_at(launched.deadline, both) => outcome.unwrap_or_else(|_| {
-                Err(RunEnd::Failed(self.timeout_failure(launched, app.port(), &progress.lock())))
+                Err(RunEnd::Failed(progress.lock().timeout_failure(self, launched, app.port())))
             }),
+            never = progress::show(self, app.port(), &progress) => match never {},
         }
     }
 
@@ -405,11 +409,11 @@ impl PodTask {
         let ran = launched.since.elapsed();
         // Kill the descendants that outlived the main process before the next start.
         launched.process.stop(Duration::ZERO).await;
+        launched.finish_output().await;
         if exit == Exit::Lost {
             // That is not the app's failure, so it does not add to the backoff.
             return;
         }
-        launched.finish_output().await;
         let command = &launched.command;
         let output_suffix = launched.output_suffix();
         let may_be_detached = exit == Exit::Code(0) && launched.process.is_run_command();
@@ -480,43 +484,10 @@ impl PodTask {
         RunEnd::Failed(Failure::to_start(&format!("the sidecar of pod {}", self.name), error))
     }
 
-    fn timeout_failure(&self, launched: &Launched, port: u16, progress: &Progress) -> Failure {
-        let limit = self.app.start_timeout;
-        let command = &launched.command;
-        let startup = if progress.has_started { None } else { self.app.startup.as_ref() };
-        let check = startup.map_or(&self.app.readiness, |startup| &startup.check);
-        let text = match &progress.miss {
-            _ if progress.passed => format!("the sidecar of pod {} did not start within {limit:?}", self.name),
-            None => format!("`{command}` did not respond on port {port} within {limit:?}"),
-            Some(miss) => format!("`{command}` did not {} within {limit:?}: {miss}", describe::check(check, port)),
-        };
-        let is_unopened = match progress.miss {
-            Some(Miss::Refused) => true,
-            Some(Miss::Closed) => self.app.container.is_some(),
-            _ => false,
-        };
-        let refused = !progress.passed && is_unopened;
-        let hint = match refused {
-            true => describe::port_hint(&self.app, port, &Tree::of(launched.process.pid()).listeners()),
-            false => describe::timeout_hint(&self.app),
-        };
-        let text = text + &hint + &launched.output_suffix();
-        Failure::new(TroubleKind::StartTimeout, text)
-    }
-
     pub(super) async fn report(&self, event: PodEvent) {
         // Sending fails only if the reconciler is gone, which stops all pods.
         let revision = self.app.revision.clone();
         let pod = Arc::clone(&self.name);
         let _ = self.reports.send(Report { revision, pod, event }).await;
     }
-}
-
-/// How far a start has come, for the timeout message.
-#[derive(Debug, Default)]
-struct Progress {
-    /// The startup probe has passed.
-    has_started: bool,
-    passed: bool,
-    miss: Option<Miss>,
 }

@@ -5,6 +5,7 @@ use crate::exec::Exec;
 use crate::health::UNREADY_PERIOD;
 use crate::inspect::Tree;
 use crate::launch::Launched;
+use crate::obstacle::{Obstacle, SHOWN_AFTER};
 use crate::owner::Owner;
 use crate::pod::{Failure, PodEvent, PodTask, READY_MIN, RunEnd};
 use crate::probe::{Miss, Probe};
@@ -79,12 +80,16 @@ async fn until_passed(pod: &PodTask, probe: &WorkerProbe, exec: &Exec, pid: Opti
         WorkerProbe::Exec { command, .. } => (EXEC_INTERVAL, describe::exec_probe(command)),
         WorkerProbe::Port(port, check) => (PORT_INTERVAL, describe::check(check, *port)),
     };
+    let obstacle = Obstacle::of(pod);
     let mut has_missed = false;
     while let Err(miss) = once(pod, probe, exec).await {
         has_missed = true;
         if began.elapsed() >= limit {
             let text = format!("did not {expected} within {limit:?}: {miss}{}", describe::timeout_hint(&pod.app));
             return Err(Failure::new(TroubleKind::StartTimeout, text));
+        }
+        if began.elapsed() >= SHOWN_AFTER {
+            obstacle.set(format!("it has yet to {expected}: {miss}"));
         }
         sleep((began.elapsed() / 50).clamp(least, Duration::from_secs(1))).await;
     }

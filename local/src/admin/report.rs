@@ -110,6 +110,7 @@ impl Source {
             self.limits.borrow().iter().map(|(id, limit)| (id.to_string(), limit.to_string())).collect();
         let mut histories =
             BTreeMap::from_iter(self.pods.histories().into_iter().map(|(id, history)| (id.to_string(), history)));
+        let mut obstacles = self.obstacles();
         let revisions = self.autoscaler.report(query).into_iter().map(|report| {
             let traffic = traffic.remove(&report.status.revision);
             let history = histories.remove(&report.status.revision).unwrap_or_default();
@@ -117,7 +118,7 @@ impl Source {
                 blocked_by: limits.remove(&report.status.revision),
                 restarts: history.restarts,
                 last_exit: last_exit(&history),
-                obstacle: history.obstacle,
+                obstacle: obstacles.remove(&report.status.revision),
                 exposure: history.exposure.filter(|_| !report.status.pods.is_empty()),
                 second_pod: if report.status.pods.len() > 1 { history.second_pod } else { None },
                 awake_for_seconds: self.holds.left(&report.status.service).map(|time| time.as_secs_f64()),
@@ -135,6 +136,11 @@ impl Source {
             overview,
             revisions: revisions.collect(),
         }
+    }
+
+    /// What a pod of each revision waits for.
+    pub(super) fn obstacles(&self) -> BTreeMap<String, String> {
+        self.pods.obstacles().into_iter().map(|(id, text)| (id.to_string(), input::printable(&text))).collect()
     }
 
     /// Decisions made so far.

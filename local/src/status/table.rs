@@ -106,6 +106,7 @@ fn state(service: &Summary) -> &'static str {
         State::Degraded => "degraded",
         State::Blocked => "no room",
         State::Waking => "waking",
+        State::NotReady => "not ready",
         State::ScalingUp => "scaling up",
         // Panic mode is the usual response to a burst, and no fault.
         State::Panic if service.wanted > Some(service.ready) => "scaling up",

@@ -45,6 +45,12 @@ fn in_chromium_the_page_names_what_a_wake_up_waits_for() {
 
 #[test]
 #[ignore = "needs Chromium"]
+fn in_chromium_the_page_explains_a_stuck_start_and_clips_no_address() {
+    in_chromium("starts");
+}
+
+#[test]
+#[ignore = "needs Chromium"]
 fn in_chromium_the_page_is_usable_with_1000_services_and_stalled_viewers() {
     in_chromium("scale");
 }

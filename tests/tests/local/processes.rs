@@ -108,15 +108,15 @@ async fn a_server_that_died_under_a_live_wrapper_is_replaced() {
 }
 
 #[tokio::test]
-async fn a_pod_that_stays_unready_finishes_its_request_and_is_replaced() {
+async fn another_pod_serves_while_one_is_too_busy_for_its_probe() {
     let script = "
 def respond(path):
-    if path == '/hang': wait_for('go')
+    if path == '/job': wait_for('go')
     return 200, os.getpid()
 serve(listen(), respond)";
-    let instance = run("--readiness-path / --readiness-timeout 1s --start-timeout 5s --max-scale 2", script).await;
-    let (first, second) = tokio::join!(body(&instance, "/hang"), async {
-        until_logged(&instance, "replacing the pod").await;
+    let instance = run("--readiness-path / --container-concurrency 1 --max-scale 2", script).await;
+    let (first, second) = tokio::join!(body(&instance, "/job"), async {
+        until_logged(&instance, "pod no longer ready").await;
         let second = body(&instance, "/").await;
         std::fs::write(instance.file("go"), "").unwrap();
         second

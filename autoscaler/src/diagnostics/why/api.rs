@@ -6,7 +6,7 @@ use crate::Autoscaler;
 use model::moment::Moment;
 use runtime::clock;
 use serde::{Deserialize, Serialize};
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 /// The endpoint's path prefix.
 pub const PREFIX: &str = "/why/";
@@ -61,6 +61,17 @@ impl Fault {
 
 /// Responds to a request, or returns `None` unless `path` starts with [`PREFIX`]. Blocks for up to a few milliseconds.
 pub fn answer(autoscaler: &Autoscaler, path: &str, query: Option<&str>, now: Moment) -> Option<Answer> {
+    answer_with(autoscaler, &BTreeMap::new(), path, query, now)
+}
+
+/// Like [`answer`], with what a pod of each revision waits for now.
+pub(crate) fn answer_with(
+    autoscaler: &Autoscaler,
+    obstacles: &BTreeMap<String, String>,
+    path: &str,
+    query: Option<&str>,
+    now: Moment,
+) -> Option<Answer> {
     let name = percent_decode(path.strip_prefix(PREFIX)?);
     // If a parameter repeats, its last value applies.
     let parameters: HashMap<String, String> = query.unwrap_or_default().split('&').map(parse_parameter).collect();
@@ -75,10 +86,15 @@ pub fn answer(autoscaler: &Autoscaler, path: &str, query: Option<&str>, now: Mom
         let no_suggestions = Vec::new();
         return Some(refuse(&name, at, Refused::Unknown(no_suggestions)));
     }
-    let revisions = match autoscaler.explanations(&name, at.map(clock::from_wall), now) {
+    let mut revisions = match autoscaler.explanations(&name, at.map(clock::from_wall), now) {
         Ok(revisions) => revisions,
         Err(refused) => return Some(refuse(&name, at, refused)),
     };
+    if at.is_none() {
+        for explanation in &mut revisions {
+            explanation.obstacle = obstacles.get(&explanation.why.revision).cloned();
+        }
+    }
     if parameters.get("format").is_some_and(|format| format == "text") {
         Some(Answer { code: 200, json: false, body: words::explain(&revisions, &zone) })
     } else {

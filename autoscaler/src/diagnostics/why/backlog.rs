@@ -59,6 +59,11 @@ impl BacklogReport {
         BacklogReport { case: case.to_owned(), what: what.to_owned(), sum, pods: sizing.pods, most: sizing.max_pods }
     }
 
+    /// Any request needs one pod, so a sizing for no more explains nothing.
+    pub(super) fn allows_several_pods(&self) -> bool {
+        self.pods.max(self.most) > 1
+    }
+
     pub(super) fn lines(&self) -> Vec<String> {
         let mut lines = self.sum.as_ref().map(SumReport::lines).unwrap_or_default();
         lines.push(format!("{}: {}", self.what, pods(self.pods.into())));

@@ -72,6 +72,9 @@ pub struct Explanation {
     /// The revision's dependencies, and the service that needs it now; `None` for a past time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) needs: Option<NeedsReport>,
+    /// What keeps one of its pods from being ready; `None` for a past time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) obstacle: Option<String>,
     /// The last wake-up, if that was before the requested time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) woken: Option<WakeReport>,
@@ -95,6 +98,7 @@ impl From<Why> for Explanation {
             capacity: None,
             doze: None,
             needs: None,
+            obstacle: None,
             woken: None,
             has_only_open_requests: false,
             silent_pods: Vec::new(),

@@ -75,6 +75,9 @@ impl<'a> Block<'a> {
     fn render(mut self) -> String {
         let explanation = self.explanation;
         let why = self.why;
+        if let Some(obstacle) = &explanation.obstacle {
+            self.rows.add("waiting", obstacle);
+        }
         if let Some(decision) = &why.decision {
             self.add_decision_time(decision);
             self.add_load_and_signals(decision);
@@ -178,7 +181,7 @@ impl<'a> Block<'a> {
         if let Some(profile) = &explanation.profile {
             self.rows.add("learned", &describe_profile(Profile::parse(profile)));
         }
-        if let Some(backlog) = &explanation.backlog {
+        if let Some(backlog) = explanation.backlog.as_ref().filter(|backlog| backlog.allows_several_pods()) {
             self.rows.add("backlog", &backlog.lines().join("\n"));
         }
         if let Some(capacity) = &explanation.capacity {

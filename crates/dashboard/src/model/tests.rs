@@ -83,6 +83,7 @@ fn each_state_follows_from_the_status() {
         (json!({"wanted": null, "ready": 0, "pods": []}), "asleep"),
         (json!({"wanted": 0, "ready": 0, "pods": [], "held": 1, "in_flight": 0}), "waking"),
         (json!({"ready": 0}), "waking"),
+        (json!({"ready": 0, "pods": [pod("starting")]}), "not_ready"),
         (json!({"wanted": 3}), "scaling_up"),
         (json!({"wanted": 3, "mode": "panic"}), "panic"),
         (json!({"wanted": 0, "ready": 0, "pods": [pod("terminating")]}), "scaling_down"),

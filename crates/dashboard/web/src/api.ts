@@ -313,13 +313,17 @@ export type Row = { id: string, name: string, place: string, url: string | null,
 /**
  * `in_flight` is the autoscaler's recent average, not an activator's count.
  */
-in_flight_is_average: boolean, held: number | null, rate: number | null, decision: DecisionStatus | null, trouble: string | null,
+in_flight_is_average: boolean, held: number | null, rate: number | null, decision: DecisionStatus | null,
+/**
+ * The first sentence of `why`, without its subject.
+ */
+state_in_words: string | null, trouble: string | null,
 /**
  * Its last exit, while it keeps crashing.
  */
 crash: string | null,
 /**
- * What its container waits for.
+ * What keeps one of its pods from being ready.
  */
 obstacle: string | null,
 /**
@@ -363,13 +367,17 @@ latency_is_bound: boolean, id: string, name: string, place: string, url: string 
 /**
  * `in_flight` is the autoscaler's recent average, not an activator's count.
  */
-in_flight_is_average: boolean, held: number | null, rate: number | null, decision: DecisionStatus | null, trouble: string | null,
+in_flight_is_average: boolean, held: number | null, rate: number | null, decision: DecisionStatus | null,
+/**
+ * The first sentence of `why`, without its subject.
+ */
+state_in_words: string | null, trouble: string | null,
 /**
  * Its last exit, while it keeps crashing.
  */
 crash: string | null,
 /**
- * What its container waits for.
+ * What keeps one of its pods from being ready.
  */
 obstacle: string | null,
 /**
@@ -496,7 +504,7 @@ kind: "instance" | "autoscaler" | "activator" | null, error: string | null, noti
  */
 has_problem: boolean, };
 
-export type State = "unknown" | "failing" | "trigger_failing" | "edit_failed" | "degraded" | "blocked" | "waking" | "panic" | "scaling_up" | "scaling_down" | "running" | "dozing" | "asleep";
+export type State = "unknown" | "failing" | "trigger_failing" | "edit_failed" | "degraded" | "blocked" | "waking" | "not_ready" | "panic" | "scaling_up" | "scaling_down" | "running" | "dozing" | "asleep";
 
 /**
  * A response of `/api/updates`.

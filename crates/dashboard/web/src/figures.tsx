@@ -14,6 +14,7 @@ export const STATES: Record<State, { label: string; group: Group; tone: string }
   unknown: { label: "Unknown", group: "problem", tone: "warn" },
   panic: { label: "Panic mode", group: "awake", tone: "panic" },
   waking: { label: "Waking", group: "awake", tone: "busy" },
+  not_ready: { label: "Not ready", group: "awake", tone: "warn" },
   scaling_up: { label: "Scaling up", group: "awake", tone: "busy" },
   scaling_down: { label: "Scaling down", group: "awake", tone: "busy" },
   running: { label: "Running", group: "awake", tone: "good" },
@@ -56,9 +57,19 @@ export function Pods({ ready, wanted }: { ready: number | null; wanted: number |
 /** A link to the service itself, or else where it runs. */
 export function Place({ row: { url, place, is_worker } }: { row: Row }) {
   if (url === null) return <>{is_worker && /:\d+$/.test(place) ? "worker" : place}</>;
+  const address = url.replace(/^http:\/\//, "");
+  const dot = address.indexOf(".");
   return (
-    <a class="muted" href={url} target="_blank" rel="noreferrer" title="Open the service, which wakes it">
-      {url.replace(/^http:\/\//, "")}
+    <a
+      class="muted"
+      aria-label={address}
+      href={url}
+      target="_blank"
+      rel="noreferrer"
+      title="Open the service, which wakes it"
+    >
+      {address.slice(0, dot)}
+      <span class="host-end">{address.slice(dot)}</span>
     </a>
   );
 }

@@ -250,12 +250,13 @@ function problemOf({ trouble, crash, failing_triggers, failed_edit, warnings }: 
   return [...failing_triggers.map(([name, error]) => `${name}: ${error}`), ...warnings].join("; ") || failed_edit;
 }
 
-function remarkOf({ state, is_worker, obstacle, waiting_for, needed_by, doze, decision }: Row): string | undefined {
+function remarkOf(row: Row): string | undefined {
+  const { state, is_worker, obstacle, waiting_for, needed_by, doze, state_in_words } = row;
   if (obstacle !== null) return obstacle;
   if (state === "asleep" && !is_worker) return "The next request wakes it";
   if (waiting_for.length > 0) return `waiting for ${waiting_for.join(", ")}`;
   if (doze === null && needed_by !== null) return `needed by ${needed_by}`;
-  return doze ?? decision?.why;
+  return doze ?? (state_in_words === null ? undefined : `It ${state_in_words}`);
 }
 
 function LastDecision({ row }: { row: Row }) {

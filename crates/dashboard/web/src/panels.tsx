@@ -5,18 +5,23 @@ import type { ColdStartTimes, Percentiles, RevisionReport, ServiceView } from ".
 import { Figure, PathName, Pods } from "./figures";
 import { ago, duration, number, outcome, shortName } from "./format";
 
-/** In order. The keys are those of the status API, and name colours in the style sheet. */
+/** Until a pod is ready, in order. The keys are those of the status API, and name colours in the style sheet. */
 const PHASES = Object.entries({
   signal: "Signal",
   order: "Order",
   start: "App start",
-  ready: "Ready",
-  connect: "Connect",
-  first_byte: "First byte",
 });
 const NO_ACTIVATOR = "Not available: no activator reports it.";
 
-export function Card({ title, note, children }: { title: string; note?: string; children: ComponentChildren }) {
+export function Card({
+  title,
+  note,
+  children,
+}: {
+  title: string;
+  note?: string | undefined;
+  children: ComponentChildren;
+}) {
   return (
     <section class="card">
       <header>
@@ -30,8 +35,8 @@ export function Card({ title, note, children }: { title: string; note?: string; 
 
 export function Latency({ service }: { service: ServiceView }) {
   const rows: [string, Percentiles | null][] = [
-    ["Requests", service.request_latency],
-    ["Cold starts", service.cold_start_latency],
+    ["Requests, to the first byte", service.request_latency],
+    ["Cold starts, to a ready pod", service.cold_start_latency],
   ];
   if (service.request_latency === null) {
     return (
@@ -40,7 +45,7 @@ export function Latency({ service }: { service: ServiceView }) {
       </Card>
     );
   }
-  const note = service.latency_is_bound ? "The highest of its activators and revisions" : "Until the response starts";
+  const note = service.latency_is_bound ? "The highest of its activators and revisions" : undefined;
   return (
     <Card title="Latency" note={note}>
       <table class="latency">

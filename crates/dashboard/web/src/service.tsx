@@ -107,7 +107,7 @@ function Details({ service }: { service: ServiceView }) {
       <LastExit service={service} />
       {service.obstacle !== null && (
         <p class="notice busy">
-          <strong>It waits for its container.</strong>
+          <strong>A pod is not ready.</strong>
           <samp>{service.obstacle}</samp>
         </p>
       )}

@@ -79,7 +79,7 @@ async function overviewMatches({ page, status }) {
     assert(busy.request_rate > 0 && busy.request_rate < 90, `${busy.request_rate} requests/s`);
     assert(Math.abs(Number(shown.rate) - busy.request_rate) < 0.06);
     assert.equal(busy.path, "direct");
-    assert(shown.decision.endsWith(busy.decisions[0].why));
+    assert.match(shown.decision, /It (has|keeps) \d+ pods?, [a-z -]+$/);
   });
   const idle = Object.values(await row(page, "idle")).slice(0, -1);
   assert.deepEqual(idle, ["Asleep", "0", "–", "–", "–", "100%", "0", "0", "0"]);

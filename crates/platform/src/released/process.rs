@@ -195,6 +195,7 @@ pub fn start_controlled(
         rest_after_exit: false,
         sidecar_secret: None,
         fds: runtime::net::fds::Budget::unlimited(),
+        activity: None,
     };
     let sidecars = bridge::relay(links.seats, |SidecarRequest { pod, app, upstream, reply, .. }| SeatRequest {
         pod,

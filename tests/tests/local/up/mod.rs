@@ -1,6 +1,7 @@
 //! `zeroscale up`, `check` and the commands for daily use.
 
 mod apps;
+mod busy;
 mod containers;
 mod conventions;
 mod daily;
@@ -23,6 +24,7 @@ mod room;
 mod server;
 mod serving;
 mod sessions;
+mod starts;
 mod state;
 mod stateful;
 mod status;

@@ -134,7 +134,9 @@ impl Twins {
         if matches!(action, Action::RestartEngine(_)) && self.stopped.iter().all(|service| !MANAGED.contains(service)) {
             // What was awake starts again, one container after another, and that belongs to this step.
             let status = async || output(&self.instance, "status").await;
-            poll(TIMEOUT, status, |table| !table.contains("waking")).await.expect(&self.story);
+            poll(TIMEOUT, status, |table| !table.contains("waking") && !table.contains("not ready"))
+                .await
+                .expect(&self.story);
         }
         let after = [starts(&self.managed), starts(&self.plain)];
         for service in ALL {
