@@ -51,7 +51,7 @@ pub(crate) struct WakeFlags {
 pub(crate) struct SleepFlags {
     #[command(flatten)]
     service: ActionFlags,
-    /// Close its connections and abort its requests instead of waiting for them
+    /// Close its connections and abort its requests, held ones too, instead of waiting for them
     #[arg(short, long)]
     force: bool,
 }

@@ -116,6 +116,7 @@ pub(super) type Reply = oneshot::Sender<Result<(), String>>;
 pub(super) enum Command {
     Update(Vec<App>, Vec<RevisionId>, Reply),
     Pause(RevisionId, bool, Reply),
+    Refuse(RevisionId, bool, Reply),
     Keep(RevisionId, bool, Reply),
     Restart(RevisionId, Reply),
     Resume(RevisionId, Reply),
@@ -223,6 +224,11 @@ impl Control {
     /// If the revision is unknown or the platform has stopped.
     pub async fn pause(&self, revision: &RevisionId, paused: bool) -> Result<(), String> {
         self.send(|reply| Command::Pause(revision.clone(), paused, reply)).await
+    }
+
+    /// While set, the snapshots show a revision as paused, so that the activator refuses its requests, held ones too.
+    pub async fn refuse(&self, revision: &RevisionId, refuses: bool) -> Result<(), String> {
+        self.send(|reply| Command::Refuse(revision.clone(), refuses, reply)).await
     }
 
     /// While kept, a revision has at least one pod, whatever is ordered.

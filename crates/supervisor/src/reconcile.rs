@@ -171,6 +171,10 @@ impl Reconciler {
                 });
                 self.replies.push(reply);
             }
+            Command::Refuse(id, refuses, reply) => {
+                self.revisions.entry(id).and_modify(|revision| revision.refuses = refuses);
+                self.replies.push(reply);
+            }
             Command::Keep(id, is_kept, reply) => {
                 self.revisions.entry(id).and_modify(|revision| {
                     revision.is_kept = is_kept;

@@ -41,6 +41,8 @@ pub(super) struct Revision {
     pub(super) is_resting: bool,
     /// Orders cannot start pods.
     pub(super) paused: bool,
+    /// Its requests are refused instead of held.
+    pub(super) refuses: bool,
     /// Like `paused`, and the revision is dropped with its last pod.
     pub(super) removed: bool,
     /// Whether its pod is ordered to doze.
@@ -80,6 +82,7 @@ impl Revision {
             failure_with_needs: None,
             is_resting: false,
             paused: false,
+            refuses: false,
             removed: false,
             doze: watch::Sender::new(false),
             restarts: Vec::new(),
@@ -381,6 +384,7 @@ impl Revision {
             needs: if may_run { self.app.needs.clone() } else { Arc::default() },
             is_kept_awake: self.ordered > 0 && (self.is_kept || self.is_waiting && !self.has_had_order),
             held_by: None,
+            paused: self.refuses,
             over_limit: self.over_limit(),
             ..ServiceView::new(self.app.spec.clone(), self.path_since)
         };

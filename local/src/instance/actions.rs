@@ -41,7 +41,7 @@ pub(crate) const AWAKE_FOR: Duration = Duration::from_secs(15 * 60);
 pub(crate) enum Action {
     Wake,
     Sleep,
-    /// `Sleep` without waiting for requests, connections or a busy lease.
+    /// `Sleep` without waiting for requests, connections or a busy lease. It refuses the held requests.
     ForceSleep,
     Restart,
 }
@@ -113,9 +113,10 @@ impl Actions {
         }
         let this = self.clone();
         let performed = tokio::spawn(async move {
-            let _command = this.commands.begin((action, revisions.clone()));
+            let command = this.commands.begin(action, revisions.clone());
             tokio::select! {
                 done = this.each(action, revisions.clone()) => done,
+                () = command.overruled.cancelled() => Err("`zeroscale sleep --force` has stopped it".into()),
                 true = this.blocked(&revisions), if action == Action::Wake => {
                     Err("--max-pods is reached; it starts when another pod is idle or stops".into())
                 }
@@ -265,7 +266,7 @@ impl Actions {
         self.stats.send(StatBatch { at, stats: vec![stat(0.0), stat(0.0)], poke: false });
     }
 
-    /// Drains all pods and makes the autoscaler forget their load. A new request cancels that.
+    /// Drains all pods and makes the autoscaler forget their load. A new request cancels that, unless it is refused.
     async fn sleep(&self, id: &RevisionId, is_forced: bool) -> Result<(), String> {
         let least = self.view(id)?.spec.bounds.min_scale;
         if least > 0 {
@@ -277,22 +278,35 @@ impl Actions {
         self.pods.pause(id, true).await?;
         if is_forced {
             tokio::spawn(end_drain(self.pods.clone(), id.clone()));
+            self.commands.overrule_wakes(id);
         }
-        let drained = self.drained(id).await;
+        // Held requests would start the pod again, and so would their clients' immediate retries.
+        let refuses = is_forced && self.activator.load().iter().any(|load| load.revision == *id && load.held > 0);
+        if refuses {
+            self.pods.refuse(id, true).await?;
+        }
+        let drained = self.drained(id, refuses).await;
         if drained.is_ok() {
             self.autoscaler.reset(id, clock::now());
         }
-        self.pods.pause(id, false).await.and(drained)
+        let resumed = self.pods.pause(id, false).await;
+        if refuses {
+            self.pods.refuse(id, false).await?;
+        }
+        resumed.and(drained)
     }
 
-    async fn drained(&self, id: &RevisionId) -> Result<(), String> {
+    /// With `refuses`, a request is held only until the activator has learned of that.
+    async fn drained(&self, id: &RevisionId, refuses: bool) -> Result<(), String> {
         let mut last_busy = Instant::now();
         let has_pods = || self.view(id).is_ok_and(|view| !view.pods.is_empty());
         loop {
             let load = self.activator.load().into_iter().find(|load| load.revision == *id);
             match load.map(|load| (load.held, load.in_flight)) {
-                Some((1.., _)) => return Err("a new request keeps it awake".into()),
-                Some((_, 1..)) => last_busy = Instant::now(),
+                Some((1.., _)) if !refuses || !self.view(id)?.paused => {
+                    return Err("a new request keeps it awake".into());
+                }
+                Some((1.., _) | (_, 1..)) => last_busy = Instant::now(),
                 _ if last_busy.elapsed() >= LAST_REPORT && !has_pods() => return Ok(()),
                 _ => {}
             }

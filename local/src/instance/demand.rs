@@ -6,9 +6,15 @@ use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 use supervisor::config::App;
+use tokio_util::sync::CancellationToken;
 
-/// An action of a user, and its revisions.
-pub(super) type Command = (Action, Vec<RevisionId>);
+/// An action of a user.
+pub(super) struct Command {
+    action: Action,
+    revisions: Vec<RevisionId>,
+    /// Cancelled when a later command takes its place.
+    pub(super) overruled: CancellationToken,
+}
 
 /// The commands in progress.
 #[derive(Clone, Default)]
@@ -16,17 +22,26 @@ pub(crate) struct Commands(Arc<Mutex<Vec<Weak<Command>>>>);
 
 impl Commands {
     /// The command counts until the result is dropped.
-    pub(super) fn begin(&self, command: Command) -> Arc<Command> {
-        let command = Arc::new(command);
+    pub(super) fn begin(&self, action: Action, revisions: Vec<RevisionId>) -> Arc<Command> {
+        let command = Arc::new(Command { action, revisions, overruled: CancellationToken::new() });
         let mut all = self.0.lock();
         all.retain(|earlier| earlier.strong_count() > 0);
         all.push(Arc::downgrade(&command));
         command
     }
 
+    /// Ends the commands that wait for this revision to wake.
+    pub(super) fn overrule_wakes(&self, id: &RevisionId) {
+        let wakes = self.with(&[Action::Wake]);
+        wakes.iter().filter(|wake| wake.revisions.contains(id)).for_each(|wake| wake.overruled.cancel());
+    }
+
     fn revisions(&self, actions: &[Action]) -> Vec<RevisionId> {
-        let all = Vec::from_iter(self.0.lock().iter().filter_map(Weak::upgrade));
-        all.iter().filter(|command| actions.contains(&command.0)).flat_map(|command| command.1.clone()).collect()
+        self.with(actions).iter().flat_map(|command| command.revisions.clone()).collect()
+    }
+
+    fn with(&self, actions: &[Action]) -> Vec<Arc<Command>> {
+        self.0.lock().iter().filter_map(Weak::upgrade).filter(|command| actions.contains(&command.action)).collect()
     }
 }
 
@@ -34,6 +49,11 @@ impl Commands {
 impl Actions {
     /// Whether a held request or a command waits for this revision, or for one that needs it.
     pub(crate) fn is_asked_for(&self, id: &RevisionId) -> bool {
+        self.asked_for().contains(id)
+    }
+
+    /// All revisions for which [`Actions::is_asked_for`] holds.
+    pub(super) fn asked_for(&self) -> BTreeSet<RevisionId> {
         let snapshot = self.snapshots.borrow().clone();
         let mut pending = self.commands.revisions(&[Action::Wake, Action::Restart]);
         pending.extend(self.activator.load().into_iter().filter(|load| load.held > 0).map(|load| load.revision));
@@ -45,7 +65,7 @@ impl Actions {
                 pending.extend(view.needs.iter().map(|need| need.revision.clone()));
             }
         }
-        asked.contains(id)
+        asked
     }
 
     /// Whether a command stops this revision's pods.

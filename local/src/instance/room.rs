@@ -23,6 +23,33 @@ struct Wait {
     last_seen: Moment,
 }
 
+/// What wants the revisions' pods, apart from the load that the autoscaler remembers.
+struct Demand<'a> {
+    actions: &'a Actions,
+    asked_for: BTreeSet<RevisionId>,
+    triggered: BTreeSet<String>,
+}
+
+impl Demand<'_> {
+    fn of(actions: &Actions) -> Demand<'_> {
+        Demand { actions, asked_for: actions.asked_for(), triggered: triggered(actions) }
+    }
+
+    /// Whether a trigger or another service keeps all of this revision's pods.
+    fn keeps(&self, id: &RevisionId) -> bool {
+        self.actions.autoscaler.needed_by(id).is_some() || self.triggered.contains(&id.to_string())
+    }
+
+    /// Whether anything waits for this revision to start: also a request, a command, an edit or its minimum.
+    fn wants(&self, id: &RevisionId, view: &ServiceView) -> bool {
+        let is_kept = self.keeps(id) || view.is_kept_awake || view.spec.bounds.min_scale > 0;
+        let overview = self.actions.overview.borrow();
+        let route = overview.services.get(&*view.spec.service);
+        let is_edited = route.is_some_and(|route| route.waiting_for.iter().any(|awaited| *awaited == *id.name));
+        is_kept || is_edited || self.asked_for.contains(id)
+    }
+}
+
 /// Sleeps while no revision lacks a pod.
 pub(crate) async fn run(actions: Actions) {
     let mut limits = actions.pods.limits();
@@ -58,7 +85,14 @@ async fn check(actions: &Actions, limited: BTreeMap<RevisionId, Limit>, waits: &
         }
     }
     if stalled.iter().filter(|(_, limit, _)| *limit == Limit::MaxPods).count() > leaving(actions) {
-        evict(actions, waiters.into_iter().min_by_key(|waiter| waiter.since)).await;
+        let demand = Demand::of(actions);
+        let mut candidates = candidates(actions, &demand);
+        let mut at_max_pods = stalled.iter().filter(|(_, limit, _)| *limit == Limit::MaxPods);
+        // The autoscaler still asks for the pod of a service whose clients have left. No start is given up for that.
+        if !at_max_pods.any(|(id, _, view)| demand.wants(id, view)) {
+            candidates.retain(|pod| pod.is_failing || !pod.is_starting);
+        }
+        evict(actions, &candidates, waiters.into_iter().min_by_key(|waiter| waiter.since)).await;
     }
 }
 
@@ -87,7 +121,8 @@ fn patience(spec: &ServiceSpec) -> Duration {
 
 /// Whether a place is about to be free, even if no request waits for it.
 pub(super) fn is_expected(actions: &Actions) -> bool {
-    leaving(actions) > 0 || candidates(actions).iter().any(|pod| pod.is_failing || pod.unused_since.is_some())
+    let is_unused = |pod: &Candidate| pod.is_failing || pod.unused_since.is_some();
+    leaving(actions) > 0 || candidates(actions, &Demand::of(actions)).iter().any(is_unused)
 }
 
 fn staying(view: &ServiceView) -> u32 {
@@ -98,13 +133,13 @@ fn leaving(actions: &Actions) -> usize {
     actions.snapshots.borrow().revisions.values().map(|view| view.count(Pod::is_leaving) as usize).sum()
 }
 
-async fn evict(actions: &Actions, waiter: Option<Waiter>) {
-    let candidates = candidates(actions);
-    let Some((Candidate { revision, pod, is_last_pod, .. }, cost)) = turns::choose(&candidates, waiter, clock::now())
-    else {
-        return;
-    };
+async fn evict(actions: &Actions, candidates: &[Candidate], waiter: Option<Waiter>) {
+    let Some((candidate, cost)) = turns::choose(candidates, waiter, clock::now()) else { return };
+    let Candidate { revision, pod, is_last_pod, is_starting, .. } = candidate;
     match cost {
+        Cost::Idle if *is_starting => {
+            tracing::info!(%revision, "stopping a start that nobody waits for, because --max-pods is reached");
+        }
         Cost::Failing | Cost::Idle => tracing::info!(%revision, "stopping an idle pod, because --max-pods is reached"),
         Cost::InUse | Cost::Connected => {
             tracing::info!(%revision, "draining a pod, because another service has waited for its turn at --max-pods");
@@ -119,40 +154,43 @@ async fn evict(actions: &Actions, waiter: Option<Waiter>) {
 }
 
 /// The pods that may be stopped for another service.
-fn candidates(actions: &Actions) -> Vec<Candidate> {
+fn candidates(actions: &Actions, demand: &Demand<'_>) -> Vec<Candidate> {
     let snapshot = actions.snapshots.borrow().clone();
     let last_used = actions.activator.last_used();
     let quiet = actions.activator.quiet_revisions();
-    let triggered = triggered(actions);
     let mut candidates = Vec::new();
     for load in actions.activator.load() {
         let id = &load.revision;
         let Some(view) = snapshot.revisions.get(id) else { continue };
         let is_failing = view.trouble.is_some();
-        // A pod that is starting has not had its turn yet, unless it keeps failing.
         let counts = |pod: &Pod| if is_failing { !pod.is_leaving() } else { pod.takes_requests() };
         // Nothing shows whether a worker has a job.
         let is_worker = actions.pods.app(id).is_none_or(|app| app.worker);
-        let is_within_minimum = view.count(counts) <= view.spec.bounds.min_scale.unsigned_abs();
-        let is_needed = actions.autoscaler.needed_by(id).is_some();
-        if is_worker || is_within_minimum || is_needed || triggered.contains(&id.to_string()) {
+        if is_worker || demand.keeps(id) {
             continue;
         }
+        let is_above_minimum = view.count(counts) > view.spec.bounds.min_scale.unsigned_abs();
+        let may_go =
+            |pod: &&Pod| if counts(pod) { is_above_minimum } else { pod.is_starting() && !demand.wants(id, view) };
         let is_unused = load.held == 0 && (load.in_flight == 0 || quiet.contains(id));
-        let used = view.pods.iter().map(|pod| pod.since).min().max(last_used.get(id).copied());
-        for pod in view.pods.iter().filter(|pod| counts(pod)) {
+        let requested = last_used.get(id).copied();
+        let used = view.pods.iter().map(|pod| pod.since).min().max(requested);
+        for pod in view.pods.iter().filter(may_go) {
             let activity = actions.activities.of(&pod.name).unwrap_or_default();
             if !is_failing && activity.is_busy() {
                 continue;
             }
+            // A start may get its place long after its clients have left.
+            let unused_since = if pod.is_starting() { requested } else { used };
             candidates.push(Candidate {
                 revision: id.clone(),
                 pod: pod.name.clone(),
                 is_last_pod: staying(view) == 1,
                 is_failing,
+                is_starting: pod.is_starting(),
                 ready_since: pod.since,
                 start_took: pod.start_took.unwrap_or_default(),
-                unused_since: if is_unused { used } else { None },
+                unused_since: unused_since.filter(|_| is_unused),
                 oldest_request: activity.oldest_request(),
                 has_endless: activity.endless() > 0,
             });

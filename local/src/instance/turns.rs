@@ -7,6 +7,8 @@ use std::time::Duration;
 
 /// A service counts as idle this long after its last request, so that a page's requests keep it between them.
 const IDLE_AFTER: Duration = Duration::from_secs(2);
+/// The same for a pod that is starting. Its progress is lost, so a client that retries gets more time to come back.
+const ABANDONED_AFTER: Duration = Duration::from_secs(10);
 /// How long a service waits before it takes the place of one that is in use, and the least time that one serves.
 const TURN: Duration = Duration::from_secs(10);
 
@@ -25,6 +27,7 @@ pub(super) struct Candidate {
     pub(super) is_last_pod: bool,
     /// Its revision cannot be started.
     pub(super) is_failing: bool,
+    pub(super) is_starting: bool,
     pub(super) ready_since: Moment,
     pub(super) start_took: Duration,
     /// When its revision's last request ended; `None` while it has one.
@@ -52,8 +55,13 @@ impl Candidate {
         if self.is_failing {
             return Some(Cost::Failing);
         }
-        if self.unused_since.is_some_and(|since| now.since(since) >= IDLE_AFTER) {
+        let idle_after = if self.is_starting { ABANDONED_AFTER } else { IDLE_AFTER };
+        if self.unused_since.is_some_and(|since| now.since(since) >= idle_after) {
             return Some(Cost::Idle);
+        }
+        // It has not had its turn yet.
+        if self.is_starting {
+            return None;
         }
         let Waiter { since, wait_limit } = waiter?;
         let waited = now.since(since);
@@ -93,6 +101,7 @@ mod tests {
             pod: pod.into(),
             is_last_pod: true,
             is_failing: false,
+            is_starting: false,
             ready_since: at(0),
             start_took: Duration::ZERO,
             unused_since: None,
@@ -113,6 +122,8 @@ mod tests {
         for (candidate, expected) in [
             (Candidate { is_failing: true, ..pod() }, Some(1000)),
             (Candidate { unused_since: Some(at(1001)), ..pod() }, Some(1003)),
+            (Candidate { is_starting: true, unused_since: Some(at(1001)), ..pod() }, Some(1011)),
+            (Candidate { is_starting: true, ..pod() }, None),
             (pod(), Some(1010)),
             (Candidate { oldest_request: Some(at(1005)), ..pod() }, Some(1010)),
             (Candidate { ready_since: at(1004), ..pod() }, Some(1014)),

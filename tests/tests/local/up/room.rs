@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::support::{python, until_logged};
+use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -110,4 +111,77 @@ async fn a_pod_with_a_busy_lease_keeps_its_place() {
     text(instance.address, "a").await;
     text(instance.address, "b").await;
     assert_eq!(text(instance.address, "leased").await, leased);
+}
+
+/// It loads until the file `go` exists.
+fn loading() -> Value {
+    let keys = json!({"start-timeout": "4m", "max-scale": 1, "sleep-after": "1h"});
+    entry(&python("wait_for('go'); serve(listen())"), keys)
+}
+
+/// Sends a request, and leaves once the service is starting.
+async fn abandon(instance: &Instance, service: &'static str) {
+    let client = tokio::spawn(post(instance.address, service, "/"));
+    let is_waiting = async || output(instance, &format!("status {service}")).await.contains("1 held");
+    wait_for("the request is held", is_waiting).await.unwrap();
+    client.abort();
+}
+
+#[tokio::test]
+async fn of_the_starts_only_one_that_nobody_waits_for_gives_up_its_place() {
+    let small = entry(&python("serve(listen())"), json!({}));
+    let names = ["requested", "woken", "kept", "abandoned"];
+    let mut apps = Value::from_iter(names.map(|name| (name, loading())));
+    apps["small"] = small;
+    let file = File::with(json!({"apps": apps}).to_string());
+    let instance = file.up("--max-pods 4").await;
+    let requested = tokio::spawn(post(instance.address, "requested", "/"));
+    tokio::join!(output(&instance, "wake woken"), output(&instance, "wake kept --for 1h"), async {
+        instance.until_status("three start", |status| status.pods("starting") == 3).await.unwrap();
+        let began = Instant::now();
+        abandon(&instance, "abandoned").await;
+        instance.until_status("four start", |status| status.pods("starting") == 4).await.unwrap();
+        text(instance.address, "small").await;
+        assert!(began.elapsed() >= Duration::from_secs(10));
+        std::fs::write(instance.file("go"), "").unwrap();
+    });
+    assert!(requested.await.unwrap().is_good());
+    until_logged(&instance, "pod stopped pod=abandoned-").await;
+    assert_eq!(instance.output().matches("pod starting").count(), 5, "{}", instance.output());
+}
+
+#[tokio::test]
+async fn a_start_keeps_its_place_from_a_service_that_nobody_waits_for_either() {
+    let file = File::with(json!({"apps": {"first": loading(), "second": loading()}}).to_string());
+    let instance = file.up("--max-pods 1").await;
+    abandon(&instance, "first").await;
+    instance.until_status("it starts", |status| status.pods("starting") == 1).await.unwrap();
+    abandon(&instance, "second").await;
+    let first = async || serde_json::from_str::<Value>(&output(&instance, "status first --json").await).unwrap();
+    let has_stayed = |status: &Value| status[0]["revisions"][0]["pods"][0]["for_seconds"].as_f64() > Some(14.0);
+    poll(TIMEOUT, first, has_stayed).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_forced_sleep_ends_a_start_and_all_that_wait_for_it() {
+    let (_file, instance) = up_with(json!({"model": loading()})).await;
+    let (refusal, response) = tokio::join!(error(&instance, "wake model"), async {
+        instance.until_status("it starts", |status| status.pods("starting") == 1).await.unwrap();
+        let client = tokio::spawn(post(instance.address, "model", "/"));
+        instance.until_status("the request is held", |status| status.held() == 1).await.unwrap();
+        assert_eq!(output(&instance, "sleep model --force").await, "model is asleep\n");
+        client.await.unwrap()
+    });
+    assert!(refusal.contains("`zeroscale sleep --force` has stopped it"), "{refusal}");
+    assert_eq!((response.status, response.reason()), (503, Some("paused")));
+    let repeated = async || {
+        let status: Value = serde_json::from_str(&output(&instance, "status --json").await).unwrap();
+        let newest = &status[0]["revisions"][0]["decisions"][0];
+        newest["wanted"] == 0 && newest["times"].as_u64() > Some(1)
+    };
+    wait_for("a second decision for zero", repeated).await.unwrap();
+    assert_eq!(instance.output().matches("pod starting").count(), 1, "{}", instance.output());
+
+    std::fs::write(instance.file("go"), "").unwrap();
+    text(instance.address, "model").await;
 }
