@@ -157,7 +157,7 @@ fn the_examples_are_valid() {
     let examples = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/examples/local")).unwrap();
     let files =
         examples.map(|entry| entry.unwrap().path()).filter(|path| path.extension().is_some_and(|it| it == "yaml"));
-    let output = zeroscale(["check", "--wait-limit=10m"]).unwrap().args(files).output().unwrap();
+    let output = zeroscale(["check"]).unwrap().args(files).output().unwrap();
     // This machine need not have the examples' programs.
     let is_about_program = |note: &str| note.contains(".command: `");
     assert!(

@@ -14,6 +14,7 @@ mod grpc_streams;
 mod guards;
 mod idleness;
 mod long_connections;
+mod models;
 mod needs;
 mod one_copy;
 mod ports;
