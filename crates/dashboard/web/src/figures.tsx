@@ -58,7 +58,7 @@ export function Pods({ ready, wanted }: { ready: number | null; wanted: number |
 export function Place({ row: { url, place, is_worker } }: { row: Row }) {
   if (url === null) return <>{is_worker && /:\d+$/.test(place) ? "worker" : place}</>;
   const address = url.replace(/^http:\/\//, "");
-  const dot = address.indexOf(".");
+  const dot = Math.max(0, address.indexOf("."));
   return (
     <a
       class="muted"
