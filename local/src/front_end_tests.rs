@@ -244,7 +244,7 @@ fn the_manual_shows_the_table_of_settings() {
         let mut default = String::new();
         let others = [
             (Platform::Local, setting.heading, "locally"),
-            (Platform::File, setting.file, "in a file"),
+            (Platform::File, setting.file, "in a snapshot file"),
             (Platform::Simulator, "-", "simulated"),
         ];
         for (platform, _, place) in

@@ -330,7 +330,8 @@ reason_codes! {
     /// The service is held at zero for maintenance.
     ///
     /// Its ScaledService is paused and has no pods, so the request wakes nothing. `Retry-After` is 30 s. Static
-    /// responses and the waiting page are still served.
+    /// responses and the waiting page are still served. On one machine, `zeroscale sleep --force` refuses requests in
+    /// this way until the pods have stopped.
     ///
     /// Retry: yes
     ///

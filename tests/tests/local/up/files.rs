@@ -157,7 +157,10 @@ fn the_examples_are_valid() {
     let examples = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/examples/local")).unwrap();
     let files =
         examples.map(|entry| entry.unwrap().path()).filter(|path| path.extension().is_some_and(|it| it == "yaml"));
-    let output = zeroscale(["check"]).unwrap().args(files).output().unwrap();
+    // Under `apps` a missing program is an error. `check` does not run it.
+    let programs = tempfile::tempdir().unwrap();
+    std::os::unix::fs::symlink("/bin/sh", programs.path().join("llama-server")).unwrap();
+    let output = zeroscale(["check"]).unwrap().env("PATH", programs.path()).args(files).output().unwrap();
     // This machine need not have the examples' programs.
     let is_about_program = |note: &str| note.contains(".command: `");
     assert!(
