@@ -198,8 +198,6 @@ impl Config {
 /// What the compatibility mode means for the request path, resolved at startup. A *poke* is a stat that is sent ahead
 /// of the regular report, as for a revision's first request.
 pub(crate) struct Behavior {
-    /// Simple HTTP/1 requests are forwarded as bytes.
-    pub(crate) fast_path: bool,
     /// A request that names no known revision is routed by its host.
     pub(crate) route_by_host: bool,
     /// Zeroscale's sidecars may hand a request back, requests are retried where that is safe, and failing pods are
@@ -237,7 +235,6 @@ impl Behavior {
     pub(crate) fn new(config: &Config) -> Behavior {
         let strict = config.compat == Compat::Strict;
         Behavior {
-            fast_path: !strict && config.observer.supports_fast_path(),
             route_by_host: !strict,
             retry: !strict,
             reorder_queue: !strict,

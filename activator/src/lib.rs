@@ -37,7 +37,6 @@ pub use released::{Links, run};
 pub use stats::{grpc as uplink, websocket as link};
 
 use arc_swap::ArcSwap;
-use http_proxy::message::head::Head;
 use http_proxy::message::headers::NamePeer;
 use http_proxy::message::trust::Trust;
 use http_proxy::server::downstream::Downstream;
@@ -214,6 +213,12 @@ pub struct RevisionLoad {
 }
 
 impl Activator {
+    /// Returns the revision that a host leads to, if the activator knows one.
+    #[doc(hidden)]
+    pub fn revision_for_host(&self, host: &str) -> Option<model::revision::RevisionId> {
+        self.shared.table.load().revisions.for_host(host).map(|revision| revision.id.clone())
+    }
+
     /// Creates an activator without revisions; [`serve::run`] adds them. It reports to `stats` every second and
     /// on a first request, and lists in `holding` the terminating pods that still serve its requests.
     #[doc(hidden)]
@@ -306,11 +311,6 @@ impl Activator {
     #[doc(hidden)]
     pub fn request_exposition(&self) -> Option<String> {
         self.shared.observer.metrics().map(|metrics| observe::metrics::page(&metrics))
-    }
-
-    /// Returns the revision that the request's host leads to, if the activator knows one.
-    pub fn revision_of(&self, head: &Head) -> Option<RevisionId> {
-        self.shared.table.load().revisions.for_host(&head.host).map(|revision| revision.id.clone())
     }
 
     /// Updates the memory gauges. Load reports update them too, but connections use memory even while no load is

@@ -7,6 +7,7 @@ use crate::config::Routes;
 use crate::{Activator, IngressSettings, Listener, Scope, Sockets, serve};
 use config::Config;
 use http_proxy::net::tls::upstream::Roots;
+use http_proxy::released::head::Head;
 use http_proxy::server::worker::Workers;
 use model::world::Holding;
 use policy::released::convert::Converter;
@@ -125,4 +126,12 @@ fn to_current_formats(
     let Some(served) = served else { return (snapshots, None) };
     let current_routes = bridge::convert(old_routes, routes::released::import);
     (snapshots, Some(Routes::new(current_routes, served.bind)))
+}
+
+#[doc(hidden)]
+impl crate::Activator {
+    /// Returns the revision that the request's host leads to, if the activator knows one.
+    pub fn revision_of(&self, head: &Head) -> Option<model::revision::RevisionId> {
+        self.revision_for_host(&head.host)
+    }
 }

@@ -77,7 +77,6 @@ fn http1_requests() -> Vec<Vec<u8>> {
         request("/1k", &[("Connection", "close")], None),
         request("/sink", &[], Some(10 << 10)),
         request("/sink", &[], Some(1 << 20)),
-        // A chunked request takes the general path.
         b"POST /1k HTTP/1.1\r\nHost: r0.example\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n0\r\n\r\n".to_vec(),
     ]);
     requests

@@ -5,8 +5,9 @@
 //! renewal replaces its expiry. Strict mode has no leases.
 
 use crate::sidecar::Sidecar;
-use http::HeaderMap;
+use http_proxy::message::fields::Fields;
 use http_proxy::message::headers::LEASE;
+use http_proxy::message::name::Name;
 use model::duration;
 use std::time::Duration;
 
@@ -27,9 +28,10 @@ pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
 }
 
 /// Applies and removes the lease header of an app's response.
-pub(crate) fn take_from_response(sidecar: &Sidecar, headers: &mut HeaderMap) {
-    let Some(value) = headers.remove(LEASE) else { return };
-    match parse_duration(&String::from_utf8_lossy(value.as_bytes())) {
+pub(crate) fn take_from_response(sidecar: &Sidecar, headers: &mut Fields) {
+    let lease = parse_duration(&String::from_utf8_lossy(headers.get(Name::Lease).unwrap_or_default()));
+    headers.remove(Name::Lease);
+    match lease {
         Ok(duration) => sidecar.set_lease(duration),
         Err(fault) => {
             // Only the first invalid lease is logged, because every response is likely to repeat it.

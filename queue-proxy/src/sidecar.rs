@@ -88,7 +88,7 @@ impl Sidecar {
         let drain = Drain::new(config.drain);
         let counts_responses = limiter.is_none() && config.compat == Compat::Better;
         Sidecar {
-            settings: ProxySettings::new(config.compat, &options, &observer),
+            settings: ProxySettings::new(config.compat, &options),
             trust_without_secret: Trust { peers: Ranges::nobody(), ..config.trust.clone() },
             app: AppAddress::new(config.app, &options.app_fallbacks),
             responses: if counts_responses { Some(ResponseCounter::default()) } else { None },

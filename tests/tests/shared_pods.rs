@@ -261,7 +261,7 @@ async fn a_body_of_any_length_and_timing_survives_a_handback() {
                 TestSidecar::with(app.address, 1, |_, options| options.app_protocol = AppProtocol::Http1).await;
             let activator = TestActivator::start(1).await;
             activator.ready(&[("a", sidecar.address)]).await;
-            // The fast path needs a pooled connection.
+            // This leaves a pooled connection.
             app.release();
             assert_ok(&mut send(activator.address, GET).await).await;
             let mut direct = send(sidecar.address, GET).await;

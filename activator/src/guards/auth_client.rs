@@ -2,6 +2,7 @@
 
 use crate::config::AuthServers;
 use bytes::Bytes;
+use http::header::AUTHORIZATION;
 use http::header::{CONNECTION, HeaderValue};
 use http::{Request, Response};
 use http_body_util::Empty;
@@ -59,7 +60,7 @@ impl AuthClient {
         }
         let is_tls = request.uri().scheme_str() == Some("https");
         let pool = self.pool.get_or_try_init(|| Pool::new(is_tls, allowed.clone(), namespace.clone())).await?;
-        if login::binds_connection(request.headers()) {
+        if request.headers().get_all(AUTHORIZATION).iter().any(|value| login::is_connection_bound(value.as_bytes())) {
             // The server might otherwise admit the next client on this connection.
             request.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         }

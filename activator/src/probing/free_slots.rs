@@ -7,12 +7,12 @@ use crate::probing::probe;
 use crate::revision::Revision;
 use crate::revision::pods::Pod;
 use http::StatusCode;
-use http::header::HeaderValue;
-use http_proxy::client::delivery::Delivery;
-use http_proxy::message::{headers, offer};
+use http_proxy::message::fields;
+use http_proxy::message::name::Name;
+use http_proxy::message::offer::Offer;
+use http_proxy::message::response::Reply;
 use http_proxy::server::worker::Worker;
 use policy::admission::admit::PodKey;
-use policy::admission::retry::Repeat;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -68,17 +68,15 @@ async fn poll_pod(revision: Arc<Revision>, key: PodKey, pod: Arc<Pod>, worker: W
 /// The request that would get the pod's next slot has `waited` so far.
 async fn request_free_slots(revision: &Revision, pod: &Pod, waited: Duration, worker: &Worker) -> Option<u64> {
     let mut request = probe::request(revision, pod);
-    request.headers_mut().insert(headers::AWAIT_SLOT, HeaderValue::from(LONG_POLL_MAX.as_millis() as u64));
+    request.append(Name::AwaitSlot, LONG_POLL_MAX.as_millis().to_string().as_bytes());
     // A poll is never handed back, so it needs no random nonce.
-    request.headers_mut().insert(headers::OFFER, offer::value([b'0'; 16], waited.max(Duration::from_micros(1))));
-    let mut delivery = Delivery::new(Repeat::AfterReuse);
-    let response = tokio::select! {
-        sent = worker.pool().deliver(pod.address, request, &mut delivery) => sent.ok()?,
+    request.append(Name::Offer, Offer::new([b'0'; 16], waited.max(Duration::from_micros(1))).as_bytes());
+    let Reply { head, .. } = tokio::select! {
+        reply = probe::deliver(revision, pod.address, request, worker) => reply?,
         () = worker.wheel().sleep(LONG_POLL_MAX + TIMEOUT_MARGIN) => return None,
     };
-    if response.status() != StatusCode::OK {
+    if head.status() != StatusCode::OK {
         return None;
     }
-    let free = response.headers().get(headers::FREE)?;
-    free.to_str().ok()?.parse().ok()
+    fields::text(head.get(Name::Free)?)?.parse().ok()
 }

@@ -4,12 +4,13 @@ use crate::revision::pods::Pod;
 use crate::revision::readiness::ProbeResult;
 use crate::revision::{Revision, passthrough};
 use bytes::Bytes;
-use http::Request;
-use http::header::{HOST, HeaderMap, HeaderValue, USER_AGENT};
+use http::{HeaderMap, Method};
 use http_proxy::body::Body;
 use http_proxy::client::Received;
 use http_proxy::client::delivery::Delivery;
-use http_proxy::message::headers;
+use http_proxy::message::name::Name;
+use http_proxy::message::request::RequestHead;
+use http_proxy::message::response::Reply;
 use http_proxy::server::worker::Worker;
 use hyper::body::Body as _;
 use policy::admission::retry::Repeat;
@@ -27,36 +28,40 @@ const BODY_MAX: usize = 1024;
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Builds a probe request for a pod, with the pod's secret.
-pub(crate) fn request(revision: &Revision, pod: &Pod) -> Request<Body> {
-    let mut request = request_to_address(revision, pod.address);
-    pod.authorize(request.headers_mut());
-    request
+pub(crate) fn request(revision: &Revision, pod: &Pod) -> RequestHead {
+    let mut head = request_to_address(revision, pod.address);
+    pod.authorize(&mut head);
+    head
 }
 
 /// Builds a probe request without a secret.
-fn request_to_address(revision: &Revision, address: SocketAddr) -> Request<Body> {
-    let mut request = Request::new(Body::empty());
-    *request.uri_mut() = http::Uri::from_static("/healthz");
-    revision.set_tls(request.extensions_mut(), address);
-    let fields = request.headers_mut();
-    if let Ok(host) = HeaderValue::from_str(&address.to_string()) {
-        fields.insert(HOST, host);
+fn request_to_address(revision: &Revision, address: SocketAddr) -> RequestHead {
+    let mut head = RequestHead::new(Method::GET, "/healthz");
+    head.address(address.to_string().as_bytes());
+    head.append(Name::UserAgent, b"Knative-Activator-Probe");
+    head.append(Name::NetworkProbe, b"queue");
+    if revision.uses_passthrough() {
+        passthrough::mark(&mut head, &revision.id, true);
     }
-    fields.insert(USER_AGENT, HeaderValue::from_static("Knative-Activator-Probe"));
-    fields.insert(headers::NETWORK_PROBE, HeaderValue::from_static("queue"));
-    if !revision.uses_passthrough() {
-        return request;
-    }
-    let (mut parts, body) = request.into_parts();
-    passthrough::mark(&mut parts, &revision.id);
-    Request::from_parts(parts, body)
+    head
+}
+
+/// Sends a probe request, and returns its response.
+pub(super) async fn deliver(
+    revision: &Revision,
+    address: SocketAddr,
+    mut head: RequestHead,
+    worker: &Worker,
+) -> Option<Reply<Received>> {
+    let mut delivery = Delivery { tls: revision.tls_for(address), ..Delivery::new(Repeat::AfterReuse) };
+    worker.pool().forward(address, &mut head, Body::empty(), &mut delivery).await.ok()
 }
 
 /// Probes a pod once. An app without a sidecar would handle a probe like any request, so it only has to accept a
 /// connection.
 pub(crate) async fn to_pod(revision: &Revision, pod: &Pod, timeout: Duration, worker: &Worker) -> ProbeResult {
     if pod.condition.has_sidecar() {
-        return send(pod.address, request(revision, pod), timeout, worker).await;
+        return send(revision, pod.address, request(revision, pod), timeout, worker).await;
     }
     match tokio::time::timeout(timeout, tokio::net::TcpStream::connect(pod.address)).await {
         Ok(Ok(_)) => ProbeResult { outcome: Answer::Passed, headers: HeaderMap::new() },
@@ -71,18 +76,21 @@ pub(crate) async fn to_address(
     timeout: Duration,
     worker: &Worker,
 ) -> ProbeResult {
-    send(address, request_to_address(revision, address), timeout, worker).await
+    send(revision, address, request_to_address(revision, address), timeout, worker).await
 }
 
-async fn send(address: SocketAddr, request: Request<Body>, timeout: Duration, worker: &Worker) -> ProbeResult {
+async fn send(
+    revision: &Revision,
+    address: SocketAddr,
+    request: RequestHead,
+    timeout: Duration,
+    worker: &Worker,
+) -> ProbeResult {
     let exchange = async {
-        let mut delivery = Delivery::new(Repeat::AfterReuse);
-        let sent = worker.pool().deliver(address, request, &mut delivery).await;
-        let (parts, body) = sent.ok()?.into_parts();
+        let Reply { head, body } = deliver(revision, address, request, worker).await?;
         let body = read_body(body).await?;
-        let is_from_zeroscale = parts.headers.contains_key(headers::PROXY);
-        let outcome = Answer::new(parts.status.as_u16(), &body, is_from_zeroscale);
-        Some(ProbeResult { outcome, headers: parts.headers })
+        let outcome = Answer::new(head.status().as_u16(), &body, head.has(Name::Proxy));
+        Some(ProbeResult { outcome, headers: head.to_map() })
     };
     let result = tokio::select! {
         result = exchange => result,

@@ -8,16 +8,17 @@ use crate::revision::Revision;
 use crate::revision::pods::Pod;
 use http_proxy::admission::limiter::Permit;
 use http_proxy::body::deadline::Deadlines;
-use http_proxy::client::delivery::Awaited;
+use http_proxy::client::delivery::Delivery;
 use http_proxy::server::abandoned::Call;
+use model::moment::Moment;
 use runtime::clock;
 use tokio::time::Instant;
 
 /// Guards a call to a pod. A client that leaves drops its request's future, and with it this guard, which then abandons
 /// the request.
-pub(super) struct AbandonGuard<'c, T: AsMut<Awaited>> {
+pub(super) struct AbandonGuard<'c> {
     /// The pool's state of the call, which owns the upstream connection.
-    pub(super) call: &'c mut T,
+    pub(super) call: &'c mut Delivery,
     pub(super) deadlines: &'c mut Deadlines,
     pub(super) permit: &'c mut Permit,
     pub(super) revision: &'c Revision,
@@ -27,14 +28,14 @@ pub(super) struct AbandonGuard<'c, T: AsMut<Awaited>> {
     pub(super) granted: &'c Instant,
 }
 
-impl<T: AsMut<Awaited>> AbandonGuard<'_, T> {
+impl AbandonGuard<'_> {
     /// Ends the guard without abandoning the request, because the call has ended with its client still there.
     pub(super) fn disarm(self) {
         std::mem::forget(self);
     }
 }
 
-impl<T: AsMut<Awaited>> Drop for AbandonGuard<'_, T> {
+impl Drop for AbandonGuard<'_> {
     #[cold]
     fn drop(&mut self) {
         let AbandonGuard { call, deadlines, permit, revision, pod, session, granted } = self;
@@ -44,15 +45,15 @@ impl<T: AsMut<Awaited>> Drop for AbandonGuard<'_, T> {
         let (deadline, _reason) = deadlines.earliest();
         let sent = clock::at(**granted);
         let abandoned_call = Call { pod: &pod.abandoned, has_limit: revision.has_limit(), sent, deadline };
-        call.as_mut().abandon(&session.downstream.worker, abandoned_call, || permit.take());
+        call.awaited.abandon(&session.downstream.worker, abandoned_call, || permit.take());
     }
 }
 
 /// Records how long the pod took to begin a response. These times decide how long an abandoned request keeps its slot.
 #[inline]
-pub(super) fn note_response(ctx: &RequestContext, pod: &Pod) {
+pub(super) fn note_response(ctx: &RequestContext, pod: &Pod, now: Moment) {
     if keeps_abandoned_slots(&ctx.session, &ctx.revision, pod) {
-        pod.abandoned.note_response(clock::at(ctx.granted), clock::now());
+        pod.abandoned.note_response(clock::at(ctx.granted), now);
     }
 }
 

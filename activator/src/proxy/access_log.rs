@@ -6,8 +6,9 @@
 use crate::revision::Revision;
 use crate::revision::pods::Pod;
 use http_proxy::body::meter::{Ended, Meter};
+use http_proxy::message::name::Name;
 use http_proxy::message::reason_code::ReasonCode;
-use http_proxy::message::view::RequestHead;
+use http_proxy::message::request::RequestHead;
 use input::message::is_unprintable;
 use runtime::telemetry::log_writer;
 use std::cell::RefCell;
@@ -50,7 +51,7 @@ impl AccessLog {
 
     /// Starts the line with the fields of the request head. Only the ingress gives a request an id.
     pub(super) fn begin(
-        head: &impl RequestHead,
+        head: &RequestHead,
         request_id: Option<&[u8]>,
         tls: bool,
         arrived: Instant,
@@ -72,19 +73,19 @@ impl AccessLog {
             log.field("request_id", id);
         }
         // A long list is cut at its start, because the peer's address comes last.
-        let clients = head.header("x-forwarded-for").unwrap_or_default();
+        let clients = head.get(Name::XForwardedFor).unwrap_or_default();
         log.field("client", &clients[clients.len().saturating_sub(VALUE_MAX)..]);
-        log.field("method", head.method().as_str().as_bytes());
+        log.field("method", head.method.as_str().as_bytes());
         log.field("scheme", if tls { b"https" } else { b"http" });
         log.field("host", head.host_bytes());
         // The query is left out, because it often holds credentials.
         let (path, _query) = head.path_and_query();
         log.field("path", path.as_bytes());
-        log.field("user_agent", head.header("user-agent").unwrap_or_default());
+        log.field("user_agent", head.get(Name::UserAgent).unwrap_or_default());
         if tracing::enabled!(tracing::Level::DEBUG) {
             static FOLLOWED: AtomicU64 = AtomicU64::new(1);
             log.number = FOLLOWED.fetch_add(1, Ordering::Relaxed);
-            tracing::debug!(request = log.number, method = %head.method(), host = head.host(), path, "received a request");
+            tracing::debug!(request = log.number, method = %head.method, host = head.host(), path, "received a request");
         }
         log
     }
@@ -97,10 +98,6 @@ impl AccessLog {
 
     /// Records that an attempt begins.
     pub(super) fn attempt(&mut self, pod: &Arc<Pod>) {
-        // The general path begins the same attempt again if the fast path hands it over.
-        if self.pod.as_ref().is_some_and(|last| Arc::ptr_eq(last, pod)) {
-            return;
-        }
         tracing::debug!(request = self.number, pod = %pod.name, after = ?self.arrived.elapsed(), "sending the request");
         self.pod = Some(pod.clone());
     }

@@ -1,6 +1,6 @@
 //! Phase 5 for a request on an additional port, which bypasses the sidecar and goes to another port of the app.
 
-use super::context::{InboundRequest, RequestContext};
+use super::context::RequestContext;
 use super::upstream::{self, AdditionalTarget, AttemptOutcome};
 use crate::probing::ejection;
 use http_proxy::admission::limiter::{Permit, RequeueCause};
@@ -8,16 +8,11 @@ use http_proxy::message::reason_code::ReasonCode;
 use http_proxy::server::refusal::Refusal;
 
 /// Makes one attempt at the app's port that the additional port `port` leads to.
-pub(super) async fn send(
-    ctx: &mut RequestContext,
-    request: &InboundRequest,
-    permit: &mut Permit,
-    port: u16,
-) -> AttemptOutcome {
+pub(super) async fn send(ctx: &mut RequestContext, permit: &mut Permit, port: u16) -> AttemptOutcome {
     let Some(pod) = ctx.revision.pod_of(permit) else { return AttemptOutcome::NotServed(RequeueCause::Gone) };
     let Some((app_port, protocol)) = ctx.revision.additional_target(port, &pod.name) else { return port_closed() };
     let pod = pod.app_at(app_port);
-    let outcome = upstream::send(ctx, request, permit, Some(&AdditionalTarget { pod, protocol })).await;
+    let outcome = upstream::send(ctx, permit, Some(&AdditionalTarget { pod, protocol })).await;
     if !is_connect_failure(&outcome) {
         return outcome;
     }

@@ -10,7 +10,7 @@ use http::{Response, StatusCode};
 use http_proxy::admission::limiter::Acquisition;
 use http_proxy::body::Body;
 use http_proxy::message::reason_code::ReasonCode;
-use http_proxy::message::view::{HeaderValues, RequestHead};
+use http_proxy::message::request::RequestHead;
 use http_proxy::server::refusal::Refusal;
 use std::sync::Arc;
 
@@ -25,7 +25,7 @@ pub(super) struct Counted {
 pub(super) fn admit(
     session: &mut Session,
     revision: &mut Arc<Revision>,
-    head: &mut (impl RequestHead + HeaderValues),
+    head: &mut RequestHead,
 ) -> Result<Admission, Box<Response<Body>>> {
     let Some(memory) = memory::charge_running(session, revision) else {
         revision.note_failure(ReasonCode::MemoryFull);
@@ -63,7 +63,7 @@ pub(super) fn admit(
 fn admit_pinned(
     session: &mut Session,
     revision: &Arc<Revision>,
-    head: &impl RequestHead,
+    head: &RequestHead,
     acquisition: Acquisition,
 ) -> Admission {
     let slot = Slot::Requested(acquisition);
@@ -93,11 +93,7 @@ pub(super) fn count_requeued(session: &Session, revision: &Arc<Revision>) -> Cou
 }
 
 /// Asks the revision's limiter for a slot, and counts the request if the activator reports it as load.
-fn request_slot(
-    session: &mut Session,
-    revision: &Arc<Revision>,
-    head: &impl RequestHead,
-) -> Result<Admission, Refusal> {
+fn request_slot(session: &mut Session, revision: &Arc<Revision>, head: &RequestHead) -> Result<Admission, Refusal> {
     let shared = &session.activator.shared;
     let arrived = session.arrived_at;
     if revision.is_plain() {

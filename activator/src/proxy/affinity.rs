@@ -9,7 +9,7 @@ use crate::revision::Revision;
 use crate::revision::sticky::{self, Sticky};
 use crate::routing::variables;
 use http_proxy::admission::limiter::{Acquisition, Permit};
-use http_proxy::message::view::{HeaderValues, RequestHead};
+use http_proxy::message::request::RequestHead;
 use std::borrow::Cow;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -17,11 +17,7 @@ use std::sync::Arc;
 /// Takes the tag out of a request to a sticky service, and requests a slot at its pod. If that pod belongs to a
 /// revision that `revision` has replaced, the request moves there.
 #[inline(never)]
-pub(super) fn pin(
-    session: &mut Session,
-    revision: &mut Arc<Revision>,
-    head: &mut (impl RequestHead + HeaderValues),
-) -> Option<Acquisition> {
+pub(super) fn pin(session: &mut Session, revision: &mut Arc<Revision>, head: &mut RequestHead) -> Option<Acquisition> {
     // A sticky service's own tags come first, because they also hold on its other routes.
     let carrier = revision.sticky.load_full().or_else(|| session.matched.as_ref()?.rule.sticky.clone())?;
     let mut presented = carrier.take(head, |head| session.downstream.tls || variables::is_https(head));
@@ -41,13 +37,13 @@ pub(super) fn pin(
 /// Requests a slot at the pod that has the login which the request is a part of. If that pod is no longer active, the
 /// client logs in anew at another.
 #[cold]
-pub(super) fn pin_login(session: &Session, revision: &Revision, head: &impl RequestHead) -> Option<Acquisition> {
+pub(super) fn pin_login(session: &Session, revision: &Revision, head: &RequestHead) -> Option<Acquisition> {
     let pod = session.downstream.login_pod(head, revision.number).filter(|pod| revision.pods.get(*pod).is_some())?;
     revision.limiter.ask_pinned(pod, session.arrived_at, || queued_client(session, head))
 }
 
 /// A limiter that reorders its queue needs to know each request's client.
-fn queued_client(session: &Session, head: &impl RequestHead) -> Option<IpAddr> {
+fn queued_client(session: &Session, head: &RequestHead) -> Option<IpAddr> {
     session.activator.shared.behavior.reorder_queue.then(|| client::address(session, head))
 }
 
@@ -67,7 +63,7 @@ fn pin_at_replaced(
 
 /// Exchanges the slot for one at the pod that the request's key hashes to, if that pod has a free slot.
 #[inline(never)]
-pub(super) fn prefer(permit: &mut Permit, session: &Session, revision: &Revision, head: &impl RequestHead) {
+pub(super) fn prefer(permit: &mut Permit, session: &Session, revision: &Revision, head: &RequestHead) {
     if !permit.is_pinned()
         && let Some(key) = key(revision, session, head)
         && let Some(pod) = revision.pods.for_affinity(&key)
@@ -77,7 +73,7 @@ pub(super) fn prefer(permit: &mut Permit, session: &Session, revision: &Revision
 }
 
 /// Returns what identifies the client's session: a cookie, a header, or else the client's address.
-fn key<'h>(revision: &Revision, session: &'h Session, head: &'h impl RequestHead) -> Option<Cow<'h, [u8]>> {
+fn key<'h>(revision: &Revision, session: &'h Session, head: &'h RequestHead) -> Option<Cow<'h, [u8]>> {
     if let Some(id) = session.sticky.as_ref().and_then(|sticky| sticky.presented.own_id.as_deref()) {
         return Some(id.into());
     }

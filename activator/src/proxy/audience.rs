@@ -10,7 +10,7 @@ use crate::routing::rules::LiveRule;
 use http_proxy::message::browser;
 use http_proxy::message::head::bare_host;
 use http_proxy::message::reason_code::ReasonCode;
-use http_proxy::message::view::RequestHead;
+use http_proxy::message::request::RequestHead;
 use http_proxy::server::refusal::Refusal;
 use routes::rule::Audience;
 use std::sync::atomic::Ordering;
@@ -22,7 +22,7 @@ use std::sync::atomic::Ordering;
 pub(super) fn narrow<'t>(
     session: &Session,
     port: &'t PortTable,
-    head: &impl RequestHead,
+    head: &RequestHead,
     found: Found<'t>,
 ) -> Result<Found<'t>, Box<Refusal>> {
     let (rule, _prefix) = found;
@@ -39,7 +39,7 @@ pub(super) fn narrow<'t>(
 
 /// Returns whether the request may come from a sibling, rather than from another machine or from a web page in a local
 /// browser.
-fn may_be_sibling(session: &Session, head: &impl RequestHead, port: u16, skips_guards: bool) -> bool {
+fn may_be_sibling(session: &Session, head: &RequestHead, port: u16, skips_guards: bool) -> bool {
     // A page of another origin gains nothing from this port, unless the port skips the service's guards.
     //
     // A sibling that passes on its visitor's headers looks like such a page, but also sends the forwarding headers
@@ -52,7 +52,7 @@ fn may_be_sibling(session: &Session, head: &impl RequestHead, port: u16, skips_g
 /// Logs a rule's first refusal. The client gets the same response as for an unknown host, so only the log can tell the
 /// owner what is wrong.
 #[cold]
-fn log_refusal(session: &Session, head: &impl RequestHead, rule: &LiveRule) {
+fn log_refusal(session: &Session, head: &RequestHead, rule: &LiveRule) {
     if rule.has_logged_refusal.swap(true, Ordering::Relaxed) {
         return;
     }

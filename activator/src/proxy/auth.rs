@@ -4,25 +4,24 @@
 
 use super::context::{InboundRequest, Session};
 use super::route::{self, Unverified};
-use super::{admit_routed, client, forward, guard, loops, memory, reject};
+use super::{admit_routed, client, guard, loops, memory, reject};
 use crate::guards::limits::client_key;
 use crate::guards::{Authority, LiveGuards};
 use crate::routing::variables;
-use http::header::{
-    CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, EXPECT, HOST, LOCATION, SET_COOKIE, TE, TRAILER, TRANSFER_ENCODING,
-    UPGRADE, WWW_AUTHENTICATE,
-};
-use http::request::Parts;
+use http::header::{LOCATION, SET_COOKIE, WWW_AUTHENTICATE};
 use http::{HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode, Uri};
 use http_body_util::{BodyExt, Empty, Limited};
 use http_proxy::body::Body;
 use http_proxy::body::held::HeldMemory;
-use http_proxy::message::headers::{self, ORIGINAL_HOST, PROXY_REQUEST, REASON};
+use http_proxy::body::request::RequestBody;
+use http_proxy::message::fields::Field;
+use http_proxy::message::headers;
+use http_proxy::message::name::{Name, Names};
 use http_proxy::message::reason_code::ReasonCode;
+use http_proxy::message::request::RequestHead;
+use http_proxy::message::response::Reply;
 use http_proxy::message::spelling::is_same_name;
-use http_proxy::message::view::{Headers, RequestHead};
 use http_proxy::server::refusal::Refusal;
-use observe::RequestTelemetry;
 use routes::guards::{AuthServer, ExternalAuth};
 use std::future::poll_fn;
 use std::time::Duration;
@@ -37,8 +36,17 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const BODY_BYTES_MAX: usize = 64 << 10;
 const BODY_TIMEOUT: Duration = Duration::from_millis(100);
 /// The headers that an auth server does not get, because they describe the client's body or connection.
-const OMITTED_HEADERS: [HeaderName; 8] =
-    [CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, EXPECT, TE, TRAILER, TRANSFER_ENCODING, UPGRADE];
+const OMITTED_HEADERS: Names = Names::of(&[
+    Name::Connection,
+    Name::ContentLength,
+    Name::ContentType,
+    Name::Expect,
+    Name::Te,
+    Name::Trailer,
+    Name::TransferEncoding,
+    Name::Upgrade,
+])
+.and(headers::REVISION);
 
 /// Authenticates the client. The request is refused if there is no memory for it to wait.
 pub(super) async fn verify(session: &mut Session, unverified: &Unverified, request: &mut InboundRequest) -> Check {
@@ -51,7 +59,7 @@ pub(super) async fn verify(session: &mut Session, unverified: &Unverified, reque
         biased;
         _hold_error = poll_fn(|cx| held.poll_failed(cx)) => {}
         // The future is boxed when it is first polled, so that a refused request never takes the memory of a call.
-        result = async { Box::pin(authenticate(session, unverified, guards, authority, &mut request.parts)).await } => {
+        result = async { Box::pin(authenticate(session, unverified, guards, authority, &mut request.head)).await } => {
             return result;
         }
     }
@@ -64,7 +72,7 @@ async fn authenticate(
     unverified: &Unverified,
     guards: &LiveGuards,
     authority: &Authority,
-    head: &mut Parts,
+    head: &mut RequestHead,
 ) -> Check {
     if let Some(auth) = &guards.spec.basic_auth {
         let Some((credentials, users)) = guard::credentials(head).zip(auth.users.clone()) else {
@@ -95,9 +103,11 @@ async fn authenticate(
 }
 
 /// Copies the configured headers from the auth server's response to the client's request.
-fn copy_response_headers(auth: &ExternalAuth, response: &HeaderMap, head: &mut Parts) {
+fn copy_response_headers(auth: &ExternalAuth, response: &HeaderMap, head: &mut RequestHead) {
     // A header is removed even if the server did not send it, because otherwise a client could supply it.
-    head.remove_headers(|sent| auth.response_headers.iter().any(|name| is_same_name(name.as_ref(), sent)));
+    head.remove_if(|Field { spelled: sent, .. }| {
+        auth.response_headers.iter().any(|name| is_same_name(name.as_ref(), sent))
+    });
     for name in &auth.response_headers {
         for value in response.get_all(name) {
             head.append_header(name.as_str(), value.as_bytes());
@@ -111,7 +121,7 @@ async fn ask_auth_server(
     unverified: &Unverified,
     authority: &Authority,
     auth: &ExternalAuth,
-    head: &Parts,
+    head: &RequestHead,
 ) -> Check<HeaderMap> {
     let mut request = subrequest(session, auth, head);
     // The server's URL may lead back to this route.
@@ -144,7 +154,7 @@ fn is_verdict(status: StatusCode) -> bool {
 fn apply_verdict(
     session: &mut Session,
     auth: &ExternalAuth,
-    head: &Parts,
+    head: &RequestHead,
     status: StatusCode,
     server_headers: HeaderMap,
 ) -> Check<HeaderMap> {
@@ -174,15 +184,11 @@ fn headers_named(server_headers: &HeaderMap, name: HeaderName) -> impl Iterator<
 
 /// Builds the request to the auth server. It has the client's headers, and the headers in which nginx and Traefik
 /// describe the original request.
-fn subrequest(session: &Session, auth: &ExternalAuth, head: &Parts) -> Parts {
+fn subrequest(session: &Session, auth: &ExternalAuth, head: &RequestHead) -> RequestHead {
     let mut request = head.clone();
     request.method = auth.method.clone();
-    request.extensions.clear();
     request.set_target(&variables::expand(&auth.target, head));
-    for name in &OMITTED_HEADERS {
-        request.headers.remove(name);
-    }
-    headers::remove_revision(&mut request.headers);
+    request.remove(OMITTED_HEADERS);
     let scheme = if variables::is_https(head) { "https" } else { "http" };
     let url = format!("{scheme}://{}{}", head.host(), head.target());
     let client = client::address(session, head).to_string();
@@ -200,7 +206,9 @@ fn subrequest(session: &Session, auth: &ExternalAuth, head: &Parts) -> Parts {
         ("x-real-ip", &client),
         ("x-forwarded-for", &client),
     ];
-    request.remove_headers(|sent| describing_headers.iter().any(|(name, _)| is_same_name(name.as_bytes(), sent)));
+    request.remove_if(|Field { spelled: sent, .. }| {
+        describing_headers.iter().any(|(name, _)| is_same_name(name.as_bytes(), sent))
+    });
     for (name, value) in describing_headers {
         request.append_header(name, value.as_bytes());
     }
@@ -213,59 +221,47 @@ async fn call_remote(
     authority: &Authority,
     auth: &ExternalAuth,
     origin: &str,
-    mut head: Parts,
+    mut head: RequestHead,
 ) -> Result<(StatusCode, HeaderMap), String> {
     let uri: Uri = format!("{origin}{}", head.target()).parse().map_err(|_| "its URL is invalid for this request")?;
-    for name in [HOST, ORIGINAL_HOST, PROXY_REQUEST] {
-        head.headers.remove(name);
-    }
+    head.remove(Name::OriginalHost);
     // HTTP/2 may split the cookies over several fields, and HTTP/1.1 may not.
-    let cookies = head.header_values("cookie").collect::<Vec<_>>().join(&b"; "[..]);
-    if !cookies.is_empty() {
-        head.set_header("cookie", &cookies);
-    }
+    head.join_cookies();
     let mut request = Request::new(Empty::new());
-    *request.method_mut() = head.method;
+    *request.method_mut() = head.method.clone();
     *request.uri_mut() = uri;
-    *request.headers_mut() = head.headers;
+    *request.headers_mut() = head.to_map();
     let allowed = &session.activator.shared.config.auth_servers;
     let response = authority.client.send(request, allowed, &auth.namespace).await?;
-    Ok(discard_body(response).await)
+    let (head, body) = response.into_parts();
+    discard(body).await;
+    Ok((head.status, head.headers))
 }
 
 /// Passes the request through this port's routes, so the auth server may be a service that scales to zero.
 async fn call_own_route(
     client_session: &Session,
     unverified: &Unverified,
-    mut parts: Parts,
+    mut head: RequestHead,
 ) -> Result<(StatusCode, HeaderMap), String> {
     let activator = client_session.activator.clone();
     let downstream = client_session.downstream.clone();
-    let mut session = Session::new(activator, downstream, RequestTelemetry::off(), Instant::now());
-    let routed = route::for_auth(&mut session, unverified, &mut parts)?;
-    let response = match admit_routed(session, routed, &mut parts) {
-        Ok(ctx) => {
-            let idempotent = parts.method.is_idempotent();
-            forward(ctx, Box::new(InboundRequest { parts, idempotent, body: None, interim: None, upgrade: None })).await
-        }
-        Err(response) => *response,
-    };
+    let mut session = Session::new(activator, downstream, Instant::now());
+    let routed = route::for_auth(&mut session, unverified, &mut head)?;
+    let request = InboundRequest { head, body: RequestBody::Empty, interim: None, upgrade: None };
+    let Reply { head, body } = admit_routed(session, routed, request).await.into_reply().await;
     // Only the auth server may let a request pass. A reason code marks a response that Zeroscale has generated, such as
     // a static response for the server's path.
-    match response.headers().get(REASON) {
-        Some(reason) => Err(format!("its route responded with the reason {reason:?}")),
-        None => Ok(discard_body(response).await),
+    if let Some(reason) = head.get(Name::Reason) {
+        return Err(format!("its route responded with the reason {:?}", String::from_utf8_lossy(reason)));
     }
+    discard(body).await;
+    Ok((head.status(), head.to_map()))
 }
 
-/// Returns a response's status and headers, after a brief attempt to read its body to the end.
-async fn discard_body<B>(response: Response<B>) -> (StatusCode, HeaderMap)
-where
-    B: hyper::body::Body<Error: std::error::Error + Send + Sync + 'static>,
-{
-    let (head, body) = response.into_parts();
+/// Makes a brief attempt to read a response's body to its end.
+async fn discard(body: impl hyper::body::Body<Error: std::error::Error + Send + Sync + 'static>) {
     let _ = timeout(BODY_TIMEOUT, Limited::new(body, BODY_BYTES_MAX).collect()).await;
-    (head.status, head.headers)
 }
 
 fn unavailable(session: &Session, text: &'static str) -> Box<Response<Body>> {

@@ -7,7 +7,7 @@ use super::context::Session;
 use crate::traffic::last_request::Sample;
 use http_proxy::message::browser;
 use http_proxy::message::head::bare_host;
-use http_proxy::message::view::RequestHead;
+use http_proxy::message::request::RequestHead;
 use routes::rule::Audience;
 use std::net::IpAddr;
 
@@ -15,20 +15,20 @@ use std::net::IpAddr;
 const PROXY_HEADERS: [&str; 3] = ["x-forwarded-server", "true-client-ip", "cf-connecting-ip"];
 
 /// Returns the client's address: the peer's, or the address that trusted proxies have forwarded.
-pub(super) fn address(session: &Session, head: &impl RequestHead) -> IpAddr {
+pub(super) fn address(session: &Session, head: &RequestHead) -> IpAddr {
     session.activator.shared.trust().client(session.downstream.ip(), head)
 }
 
 /// Describes the request for `zeroscale status` and the log.
 #[cold]
-pub(super) fn sample(session: &Session, head: &impl RequestHead) -> Sample {
+pub(super) fn sample(session: &Session, head: &RequestHead) -> Sample {
     let (path, _query) = head.path_and_query();
-    Sample::new(session.arrived_at, head.method(), path, address(session, head))
+    Sample::new(session.arrived_at, &head.method, path, address(session, head))
 }
 
 /// Returns whether the client runs on this machine. If the request has passed a proxy, that proxy must be listed as
 /// trusted, and must name a local client in `X-Forwarded-For`.
-pub(super) fn is_on_this_machine(session: &Session, head: &impl RequestHead) -> bool {
+pub(super) fn is_on_this_machine(session: &Session, head: &RequestHead) -> bool {
     if !peer_is_on_this_machine(session) {
         return false;
     }
@@ -48,7 +48,7 @@ pub(super) fn is_on_this_machine(session: &Session, head: &impl RequestHead) -> 
 }
 
 /// Returns whether the peer is an untrusted proxy on this machine, whose clients all seem to have its address.
-pub(super) fn is_unlisted_local_proxy(session: &Session, head: &impl RequestHead) -> bool {
+pub(super) fn is_unlisted_local_proxy(session: &Session, head: &RequestHead) -> bool {
     peer_is_on_this_machine(session) && has_passed_proxy(session, head) && !peer_is_listed_proxy(session)
 }
 
@@ -70,18 +70,18 @@ fn is_local_address(session: &Session, address: IpAddr) -> bool {
 }
 
 /// Returns whether the request's headers show that it has passed a proxy.
-fn has_passed_proxy(session: &Session, head: &impl RequestHead) -> bool {
+fn has_passed_proxy(session: &Session, head: &RequestHead) -> bool {
     session.forwarded || head.header("via").is_some()
 }
 
 /// Sets [`Session::seems_local`] for a later call of [`is_owner`], because the head is not at hand once the request
 /// waits.
-pub(super) fn note_origin(session: &mut Session, head: &impl RequestHead) {
+pub(super) fn note_origin(session: &mut Session, head: &RequestHead) {
     session.seems_local = seems_local(session, head);
 }
 
 /// Returns whether nothing in the request points to a remote client, a proxy or a foreign web page.
-fn seems_local(session: &Session, head: &impl RequestHead) -> bool {
+fn seems_local(session: &Session, head: &RequestHead) -> bool {
     if !session.downstream.ip().is_loopback() {
         return false;
     }

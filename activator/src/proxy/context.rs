@@ -10,19 +10,19 @@ use crate::revision::start_failure::Trial;
 use crate::revision::sticky::Sticky;
 use crate::revision::wake::{ColdStart, Wake};
 use crate::routing::filters::Matched;
-use http::request::Parts;
-use http_proxy::admission::budget::{Budget, Charge};
+use http_proxy::admission::budget::Charge;
 use http_proxy::admission::limiter::departure::WaitingClient;
 use http_proxy::admission::limiter::{Acquisition, Permit, Waiting};
-use http_proxy::admission::memory::of_fields as memory_of_fields;
-use http_proxy::body::replay::ReplayBody;
+use http_proxy::body::request::RequestBody;
 use http_proxy::body::upload::Upload;
 use http_proxy::message::head;
 use http_proxy::message::reason_code::ReasonCode;
-use http_proxy::message::view::RequestHead;
-use http_proxy::protocol::h1::{FastRequest, Interim, OnUpgrade};
+use http_proxy::message::request::RequestHead;
+use http_proxy::protocol::h1::{Interim, OnUpgrade};
+use http_proxy::scheduling::in_place;
 use http_proxy::scheduling::wheel::Sleep;
 use http_proxy::server::downstream::Downstream;
+use http_proxy::server::refusal::Refusal;
 use model::compat::Compat;
 use model::moment::Moment;
 use observe::RequestTelemetry;
@@ -47,12 +47,16 @@ pub(super) struct Session {
     /// Whether the request came with forwarding headers, or in the form that nginx forwards by default.
     pub(super) forwarded: bool,
     pub(super) is_http10: bool,
+    /// Whether the request has waited before its admission, for its client's authentication or for its body.
+    pub(super) is_delayed: bool,
     /// Whether nothing in the request points to a remote client. It is set only if the request must wait or has no
     /// route.
     pub(super) seems_local: bool,
     /// The bytes of the head that this request is charged for. The codec charges the remainder of a large head.
     pub(super) head_bytes: u16,
-    /// The progress of a body that is still to be read.
+    /// The length of a body that has arrived with the head.
+    pub(super) arrived_bytes: u16,
+    /// The progress of any other body.
     pub(super) upload: Option<Upload>,
     /// The rule that the request has matched on an ingress port.
     pub(super) matched: Option<Matched>,
@@ -67,24 +71,22 @@ pub(super) struct Session {
 }
 
 impl Session {
-    pub(super) fn new(
-        activator: Activator,
-        downstream: Arc<Downstream>,
-        telemetry: RequestTelemetry,
-        arrived: Instant,
-    ) -> Session {
+    #[inline]
+    pub(super) fn new(activator: Activator, downstream: Arc<Downstream>, arrived: Instant) -> Session {
         Session {
             activator,
             downstream,
-            telemetry,
+            telemetry: RequestTelemetry::off(),
             arrived,
             arrived_at: clock::at(arrived),
             is_grpc: false,
             is_get: false,
             forwarded: false,
             is_http10: false,
+            is_delayed: false,
             seems_local: false,
             head_bytes: 0,
+            arrived_bytes: 0,
             upload: None,
             matched: None,
             log: None,
@@ -117,6 +119,7 @@ impl Session {
 /// The state of a request that a revision has admitted.
 pub(super) struct RequestContext {
     pub(super) session: Session,
+    pub(super) request: InboundRequest,
     pub(super) revision: Arc<Revision>,
     /// Tells the limiter if the client leaves before its response ends, from which the limiter learns how long clients
     /// wait. It is set only if the request had to wait for its current slot.
@@ -133,11 +136,18 @@ pub(super) struct RequestContext {
 }
 
 impl RequestContext {
-    pub(super) fn new(session: Session, revision: Arc<Revision>, admission: Admission) -> Box<RequestContext> {
+    #[inline]
+    pub(super) fn new(
+        session: Session,
+        request: InboundRequest,
+        revision: Arc<Revision>,
+        admission: Admission,
+    ) -> Box<RequestContext> {
         let granted = session.arrived;
         let attempts = Attempts::default();
-        Box::new(RequestContext {
+        in_place::boxed(|| RequestContext {
             session,
+            request,
             revision,
             waiting_client: None,
             admission,
@@ -201,6 +211,8 @@ pub(super) enum Slot {
     Queued(Queued),
     /// The request has a slot, but no memory to run yet.
     Granted(Box<Granted>),
+    /// The wait has ended.
+    Acquired(Result<Permit, Box<Refusal>>),
     /// An attempt has the permit, or the request was rejected.
     Taken,
 }
@@ -230,12 +242,9 @@ pub(super) struct Granted {
     pub(super) _retry: Sleep,
 }
 
-/// A request on the general path.
 pub(super) struct InboundRequest {
-    pub(super) parts: Parts,
-    pub(super) idempotent: bool,
-    /// The body, unless it is empty.
-    pub(super) body: Option<ReplayBody>,
+    pub(super) head: RequestHead,
+    pub(super) body: RequestBody,
     /// Sends 1xx responses to the client.
     pub(super) interim: Option<Interim>,
     /// Yields the client's connection, if the client asks for another protocol.
@@ -243,26 +252,26 @@ pub(super) struct InboundRequest {
 }
 
 impl InboundRequest {
-    /// Moves a request from the fast path to the general path, and charges its body to `budget`.
-    pub(super) fn from_fast(request: FastRequest, budget: &Arc<Budget>) -> Box<InboundRequest> {
-        let interim = Some(request.interim());
-        let (parts, body) = request.into_buffered(budget);
-        Box::new(InboundRequest { idempotent: head::is_idempotent(&parts), parts, body, interim, upgrade: None })
+    /// Frees all spare memory, before a wait that may be long.
+    pub(super) fn shrink(&mut self) {
+        self.head.shrink();
+        self.body.shrink();
+    }
+
+    /// Returns the bytes of the head, and of a body that has arrived with it.
+    #[inline]
+    pub(super) fn memory(&self) -> usize {
+        self.head.memory() + self.body.arrived_bytes()
     }
 
     /// Returns the parts that take memory while the request waits.
     pub(super) fn held_parts(&self) -> HeldParts {
-        let head_bytes = memory_of_fields(&self.parts.headers) + self.parts.target().len();
-        HeldParts { fixed_bytes: head_bytes, body: self.body.clone(), client: self.interim.clone() }
+        HeldParts { fixed_bytes: self.memory(), body: self.body.streamed().cloned(), client: self.interim.clone() }
     }
 
     /// Returns the cases in which the request may be sent again although an app may have read it.
+    #[inline]
     pub(super) fn repeat(&self, compat: Compat) -> Repeat {
-        head::repeat(&self.parts.method, self.idempotent, self.body.is_some(), compat)
-    }
-
-    /// Returns whether the whole body can still be sent again.
-    pub(super) fn is_buffered(&self) -> bool {
-        self.body.as_ref().is_none_or(ReplayBody::can_be_sent_again)
+        head::repeat(&self.head, !self.body.is_empty(), compat)
     }
 }

@@ -7,12 +7,12 @@ use super::{client, reject};
 use http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use http::{HeaderValue, Response, StatusCode};
 use http_proxy::body::Body;
-use http_proxy::message::view::RequestHead;
+use http_proxy::message::request::RequestHead;
 use http_proxy::server::refusal::Refusal;
 
 /// Returns the response to a request without a destination.
 #[cold]
-pub(super) fn refuse(session: &mut Session, head: &impl RequestHead, mut refusal: Refusal) -> Response<Body> {
+pub(super) fn refuse(session: &mut Session, head: &RequestHead, mut refusal: Refusal) -> Response<Body> {
     let services = session.activator.shared.directory.lock().clone();
     let shows_services =
         refusal.status == StatusCode::NOT_FOUND && !services.is_empty() && is_from_owner(session, head);
@@ -32,7 +32,7 @@ pub(super) fn refuse(session: &mut Session, head: &impl RequestHead, mut refusal
     response
 }
 
-fn is_from_owner(session: &mut Session, head: &impl RequestHead) -> bool {
+fn is_from_owner(session: &mut Session, head: &RequestHead) -> bool {
     client::note_origin(session, head);
     client::is_owner(session)
 }

@@ -14,10 +14,12 @@ use base64::engine::general_purpose::STANDARD_NO_PAD;
 use http::header::{LOCATION, VARY, WWW_AUTHENTICATE};
 use http::{HeaderValue, Method, Response, StatusCode};
 use http_proxy::body::Body;
+use http_proxy::message::fields::Field;
 use http_proxy::message::head::bare_host;
+use http_proxy::message::name::Name;
 use http_proxy::message::reason_code::ReasonCode;
+use http_proxy::message::request::RequestHead;
 use http_proxy::message::spelling::is_same_name;
-use http_proxy::message::view::RequestHead;
 use http_proxy::server::refusal::Refusal;
 use routes::guards::cors::{AllowedOrigins, Cors};
 use routes::guards::{BasicAuth, Guards, HttpsRedirect};
@@ -47,12 +49,7 @@ pub(super) enum Sender {
 
 /// Runs the guards that need not wait.
 #[inline(never)]
-pub(super) fn check(
-    session: &mut Session,
-    guards: &LiveGuards,
-    head: &mut impl RequestHead,
-    sender: Sender,
-) -> Check<Next> {
+pub(super) fn check(session: &mut Session, guards: &LiveGuards, head: &mut RequestHead, sender: Sender) -> Check<Next> {
     let spec = &*guards.spec;
     let client = client::address(session, head);
     if spec.refuses_all() {
@@ -119,11 +116,11 @@ fn warn_of_proxy(session: &Session) {
     }
 }
 
-fn is_encrypted(session: &Session, head: &impl RequestHead) -> bool {
+fn is_encrypted(session: &Session, head: &RequestHead) -> bool {
     session.downstream.tls || variables::is_https(head)
 }
 
-fn require_https(session: &Session, redirect: HttpsRedirect, head: &impl RequestHead) -> Check {
+fn require_https(session: &Session, redirect: HttpsRedirect, head: &RequestHead) -> Check {
     if is_encrypted(session, head) {
         return Ok(());
     }
@@ -146,7 +143,7 @@ fn is_acme_challenge(target: &str) -> bool {
     token.is_some_and(|token| token.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte)))
 }
 
-fn redirect_to_https(session: &Session, port: Option<&PortTable>, head: &impl RequestHead) -> Box<Response<Body>> {
+fn redirect_to_https(session: &Session, port: Option<&PortTable>, head: &RequestHead) -> Box<Response<Body>> {
     let host = bare_host(head.host());
     let port_suffix = match port.map(|port| port.spec.public_port) {
         None | Some(443) => String::new(),
@@ -185,9 +182,9 @@ fn over_limit(session: &Session, spec: &Guards, mut refusal: Refusal) -> Box<Res
 }
 
 /// Stores the CORS headers for the response, and returns whether the request is a preflight.
-fn prepare_cors_headers(session: &mut Session, cors: &Cors, head: &impl RequestHead) -> bool {
+fn prepare_cors_headers(session: &mut Session, cors: &Cors, head: &RequestHead) -> bool {
     let origin = head.header("origin");
-    let preflight = if head.method() == Method::OPTIONS
+    let preflight = if head.method == Method::OPTIONS
         && origin.is_some()
         && let Some(requested_method) = head.header("access-control-request-method")
     {
@@ -213,25 +210,25 @@ fn preflight_response(session: &Session) -> Box<Response<Body>> {
 
 /// Refuses a body whose declared length exceeds `max_bytes`, and limits a body of unknown length while it is read. The
 /// codecs already hold a body to its declared length.
-fn limit_body(session: &Session, max_bytes: u64, head: &impl RequestHead) -> Check {
-    if let Some(length) = content_length(head) {
-        if length > max_bytes {
-            return Err(Box::new(reject::body_too_large(session)));
-        }
-    } else if let Some(upload) = &session.upload {
+fn limit_body(session: &Session, max_bytes: u64, head: &RequestHead) -> Check {
+    let declared = content_length(head);
+    if declared.unwrap_or(session.arrived_bytes.into()) > max_bytes {
+        return Err(Box::new(reject::body_too_large(session)));
+    }
+    if let (None, Some(upload)) = (declared, &session.upload) {
         upload.limit(max_bytes);
     }
     Ok(())
 }
 
-fn content_length(head: &impl RequestHead) -> Option<u64> {
-    let value = head.header("content-length")?;
+fn content_length(head: &RequestHead) -> Option<u64> {
+    let value = head.get(Name::ContentLength)?;
     str::from_utf8(value).ok()?.parse().ok()
 }
 
 /// Returns the request's credentials for basic auth, if they are well formed.
-pub(super) fn credentials(head: &impl RequestHead) -> Option<Credentials> {
-    let value = head.header("authorization").filter(|value| value.len() <= CREDENTIALS_BYTES_MAX)?;
+pub(super) fn credentials(head: &RequestHead) -> Option<Credentials> {
+    let value = head.get(Name::Authorization).filter(|value| value.len() <= CREDENTIALS_BYTES_MAX)?;
     let (scheme, encoded) = str::from_utf8(value).ok()?.split_once(' ')?;
     if !scheme.eq_ignore_ascii_case("basic") {
         return None;
@@ -240,8 +237,8 @@ pub(super) fn credentials(head: &impl RequestHead) -> Option<Credentials> {
 }
 
 /// Removes the password, which is meant for the ingress and not for the app.
-pub(super) fn remove_credentials(head: &mut impl RequestHead) {
-    head.remove_headers(|name| is_same_name(name, b"authorization"));
+pub(super) fn remove_credentials(head: &mut RequestHead) {
+    head.remove_if(|Field { spelled: name, .. }| is_same_name(name, b"authorization"));
 }
 
 /// Returns the response that asks for a password. If the route is also served over TLS, an unencrypted request is
@@ -250,7 +247,7 @@ pub(super) fn challenge(
     session: &Session,
     guards: &LiveGuards,
     auth: &BasicAuth,
-    head: &mut impl RequestHead,
+    head: &mut RequestHead,
 ) -> Box<Response<Body>> {
     if !is_encrypted(session, head) && guards.spec.https_redirect != Some(HttpsRedirect::Never) {
         let table = session.activator.shared.table.load();

@@ -1,9 +1,8 @@
 //! The state that a request's guards leave behind, which the request keeps until its response has ended.
 
 use http::{HeaderName, HeaderValue};
-use http_proxy::message::view::Headers;
+use http_proxy::message::fields::Fields;
 use runtime::quota::Permit;
-use std::cell::RefCell;
 
 #[derive(Default)]
 pub(super) struct Guarded {
@@ -20,7 +19,7 @@ pub(super) struct Guarded {
 impl Guarded {
     /// Applies the guards' headers to the response.
     #[cold]
-    pub(super) fn filter_response(&self, headers: &mut impl Headers) {
+    pub(super) fn filter_response(&self, headers: &mut Fields) {
         if self.exposes_all {
             expose_all(headers);
         }
@@ -34,18 +33,10 @@ impl Guarded {
 }
 
 /// Replaces `Access-Control-Expose-Headers` with the names of all other headers.
-fn expose_all(headers: &mut impl Headers) {
+fn expose_all(headers: &mut Fields) {
     const EXPOSE: &str = "access-control-expose-headers";
-    // `Headers` has no iterator, so the names are collected while the old header is removed.
-    let names = RefCell::new(Vec::new());
-    headers.remove_headers(|name| {
-        let is_replaced = name.eq_ignore_ascii_case(EXPOSE.as_bytes());
-        if !is_replaced {
-            names.borrow_mut().push(name.to_ascii_lowercase());
-        }
-        is_replaced
-    });
-    let names = names.into_inner();
+    headers.remove_header(EXPOSE);
+    let names = Vec::from_iter(headers.iter().map(|field| field.spelled.to_ascii_lowercase()));
     if !names.is_empty() {
         headers.append_header(EXPOSE, &names.join(&b", "[..]));
     }

@@ -7,9 +7,8 @@ use http_proxy::body::replay::ReplayBody;
 use http_proxy::protocol::h1::Interim;
 
 /// The parts of a request that take memory while it waits.
-#[derive(Default)]
 pub(super) struct HeldParts {
-    /// The head, and the body of a fast request, which has arrived whole.
+    /// The head, and a body that has arrived with it.
     pub(super) fixed_bytes: usize,
     pub(super) body: Option<ReplayBody>,
     /// A handle to the client's connection, whose unread input counts too.

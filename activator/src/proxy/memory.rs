@@ -6,10 +6,9 @@ use super::context::{InboundRequest, Session};
 use crate::revision::Revision;
 use http::Response;
 use http_proxy::admission::budget::Charge;
-use http_proxy::admission::memory::{TLS_BYTES, of_fields as memory_of_fields};
+use http_proxy::admission::memory::{self, TLS_BYTES};
 use http_proxy::body::Body;
 use http_proxy::message::reason_code::ReasonCode;
-use http_proxy::message::view::RequestHead;
 use http_proxy::server::refusal::Refusal;
 
 /// A held request, without its head and body.
@@ -60,13 +59,12 @@ pub(super) fn tunnel_bytes(session: &Session) -> usize {
 
 /// Returns the bytes that a request uses while its client is authenticated.
 pub(super) fn auth_bytes(request: &InboundRequest, calls_server: bool) -> usize {
-    let fields = memory_of_fields(&request.parts.headers);
-    let target = request.parts.target().len();
-    let head = fields + target;
+    let head = request.memory();
     if !calls_server {
         return PASSWORD_WAIT_BYTES + head;
     }
-    let head_copy = fields + TARGETS_PER_COPY * target;
+    let head_copy =
+        memory::of_head(request.head.memory() + TARGETS_PER_COPY * request.head.target().len(), request.head.len());
     AUTH_CALL_BYTES + head + AUTH_HEAD_COPIES * head_copy
 }
 

@@ -10,8 +10,8 @@
 //! 6. [`retry`] accepts the result, or sends the request back to phase 4.
 //! 7. [`respond`] streams the response.
 //!
-//! [`forward`] is the loop over phases 4 to 7. Most HTTP/1 requests stay in their wire format and go through [`fast`]
-//! instead, which runs the same phases for one attempt.
+//! [`attempt`] runs phases 4 to 7. A request that waits has no future: its connection keeps its [`RequestContext`], and
+//! polls that.
 
 mod abandon;
 mod access_log;
@@ -24,7 +24,6 @@ mod client;
 mod context;
 mod directory;
 mod edge;
-mod fast;
 mod guard;
 mod guarded;
 mod hold;
@@ -32,7 +31,6 @@ mod loops;
 mod memory;
 mod offer;
 mod outcome;
-mod parked;
 mod probes;
 mod queue;
 mod receive;
@@ -50,72 +48,78 @@ pub(crate) mod wake_limit;
 mod wake_rules;
 
 use crate::Listener;
-use context::{InboundRequest, RequestContext, Session};
-use http::Response;
-use http_proxy::admission::limiter::Permit;
+use context::{InboundRequest, RequestContext, Session, Slot};
+use futures::future::Either;
 use http_proxy::body::Body;
-use http_proxy::message::view::{HeaderValues, RequestHead};
-use http_proxy::protocol::h1::OnUpgrade;
-use policy::admission::retry::Repeat;
+use http_proxy::message::headers;
+use http_proxy::message::response::Reply;
+use http_proxy::scheduling::in_place;
+use http_proxy::server::handled::{Handled, Handling, HeldRequest};
 use retry::Verdict;
+use std::future::{Ready, poll_fn, ready};
+use std::task::{Context, Poll};
 use upstream::AttemptOutcome;
 
-/// Admits a request that has been routed. `Err` is the finished response, if routing or admission has produced one.
-fn admit_routed(
-    mut session: Session,
-    routed: route::Outcome,
-    head: &mut (impl RequestHead + HeaderValues),
-) -> Result<Box<RequestContext>, Box<Response<Body>>> {
+/// What follows admission. An attempt's future is boxed, so that a request which waits does not carry its state.
+type Next = Either<Ready<Handled>, Handling>;
+
+fn respond_now(reply: Reply<Body>) -> Next {
+    Either::Left(ready(Handled::Reply(reply)))
+}
+
+/// Admits a request that has been routed.
+#[inline]
+fn admit_routed(mut session: Session, routed: route::Outcome, mut request: InboundRequest) -> Next {
     let admitted = routed.and_then(|mut revision| {
-        let admission = admit::admit(&mut session, &mut revision, head)?;
+        let admission = admit::admit(&mut session, &mut revision, &mut request.head)?;
         Ok((admission, revision))
     });
-    match admitted {
-        Ok((admission, revision)) => Ok(RequestContext::new(session, revision, admission)),
-        Err(response) => Err(Box::new(respond::finish(&mut session, *response))),
+    let mut ctx = match admitted {
+        Ok((admission, revision)) => RequestContext::new(session, request, revision, admission),
+        Err(response) => return respond_now(respond::finish(&mut session, *response)),
+    };
+    ctx.request.head.remove(headers::REVISION);
+    if ctx.admission.slot.must_wait() { Either::Left(ready(hold(ctx))) } else { Either::Right(ctx.resume()) }
+}
+
+fn hold(mut ctx: Box<RequestContext>) -> Handled {
+    queue::shrink(&ctx.session, &mut ctx.request);
+    Handled::Held(ctx)
+}
+
+impl HeldRequest for RequestContext {
+    fn poll_turn(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        queue::poll_acquire(self, cx).map(|acquired| self.admission.slot = Slot::Acquired(acquired.map_err(Box::new)))
+    }
+
+    fn resume(self: Box<Self>) -> Handling {
+        in_place::pinned(|| attempt(self))
     }
 }
 
-/// Waits for a slot and sends the request, until an attempt is final.
-async fn forward(mut ctx: Box<RequestContext>, mut request: Box<InboundRequest>) -> Response<Body> {
-    loop {
-        let acquired;
-        (request, acquired) = queue::acquire(&mut ctx, request).await;
-        // The attempt is boxed, so that a queued request does not carry the state of an attempt.
-        let attempt = match acquired {
-            Ok(mut permit) => Box::pin(async {
-                let outcome = match ctx.session.activator.shared.listener {
-                    Listener::Additional(_, port) => {
-                        Box::pin(additional::send(&mut ctx, &request, &mut permit, port)).await
-                    }
-                    _ => upstream::send(&mut ctx, &request, &mut permit, None).await,
-                };
-                let compat = ctx.session.activator.shared.config.compat;
-                let repeat = if request.is_buffered() { request.repeat(compat) } else { Repeat::Never };
-                conclude(&mut ctx, permit, outcome, repeat, &mut request.upgrade).await
-            }),
-            Err(refusal) => return queue::give_up(&mut ctx, refusal),
+/// Takes the request's slot, and sends the request once.
+async fn attempt(mut ctx: Box<RequestContext>) -> Handled {
+    let mut permit = match poll_fn(|cx| queue::poll_acquire(&mut ctx, cx)).await {
+        Ok(permit) => permit,
+        Err(refusal) => return Handled::Reply(queue::give_up(&mut ctx, refusal)),
+    };
+    // Each rare step is boxed, so that it does not enlarge every attempt's future.
+    let classifying = {
+        let outcome = match ctx.session.activator.shared.listener {
+            Listener::Additional(_, port) => Box::pin(additional::send(&mut ctx, &mut permit, port)).await,
+            _ => upstream::send(&mut ctx, &mut permit, None).await,
         };
-        if let Some(response) = attempt.await {
-            return response;
+        if let AttemptOutcome::Response { response, pod_failure: None } = outcome {
+            return Handled::Reply(respond::respond(&mut ctx, permit, response));
         }
-    }
-}
-
-/// Turns an attempt into the client's response, or requeues the request and returns `None`.
-async fn conclude(
-    ctx: &mut RequestContext,
-    permit: Permit,
-    outcome: AttemptOutcome,
-    repeat: Repeat,
-    upgrade: &mut Option<OnUpgrade>,
-) -> Option<Response<Body>> {
-    match retry::classify(ctx, permit.pod(), outcome, repeat).await {
-        Verdict::Respond(response) => Some(respond::respond(ctx, permit, *response, upgrade.take())),
-        Verdict::Fail(refusal) => Some(reject::reject(ctx, refusal)),
+        Box::pin(retry::classify(&mut ctx, permit.pod(), outcome))
+    };
+    match classifying.await {
+        Verdict::Respond(response) => Handled::Reply(respond::respond(&mut ctx, permit, *response)),
+        Verdict::Fail(refusal) => Handled::Reply(reject::reject(&mut ctx, refusal)),
         Verdict::Retry(why) => {
-            retry::requeue(ctx, permit, why);
-            None
+            retry::requeue(&mut ctx, permit, why);
+            hold(ctx)
         }
     }
 }

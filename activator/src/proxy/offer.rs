@@ -2,16 +2,17 @@
 //!
 //! A handback must repeat the attempt's nonce, so that an app cannot forge a handback and have a request run twice.
 
-use http::header::{HeaderMap, HeaderValue};
 use http_proxy::admission::limiter::Permit;
-use http_proxy::message::{headers, offer};
+use http_proxy::message::fields::Fields;
+use http_proxy::message::name::Name;
+use http_proxy::message::offer::Offer;
 use std::time::Duration;
 
 /// Returns the header value for one attempt, with a new nonce. The request has `waited` since it arrived.
-pub(crate) fn nonce(permit: &Permit, waited: Duration) -> HeaderValue {
+pub(crate) fn nonce(permit: &Permit, waited: Duration) -> Offer {
     // A request that can go to a free pod must not wait at a full one.
     let may_wait_at_pod = !waited.is_zero() && !permit.has_alternative();
-    offer::value(random_hex(), if may_wait_at_pod { waited } else { Duration::ZERO })
+    Offer::new(random_hex(), if may_wait_at_pod { waited } else { Duration::ZERO })
 }
 
 /// Returns 64 random bits as hexadecimal digits.
@@ -33,9 +34,10 @@ pub(crate) enum Handback {
 }
 
 /// Returns the handback in a response, if it carries this nonce. The header's value is `NONCE REASON ...`.
-pub(crate) fn handback(fields: &HeaderMap, nonce: &HeaderValue) -> Option<Handback> {
-    let value = fields.get(headers::HANDBACK)?.as_bytes();
-    let after_nonce = value.strip_prefix(nonce.as_bytes())?;
+#[inline]
+pub(crate) fn handback(fields: &Fields, nonce: &[u8]) -> Option<Handback> {
+    let value = fields.get(Name::Handback)?;
+    let after_nonce = value.strip_prefix(nonce)?;
     let mut words = after_nonce.split(|byte| *byte == b' ').filter(|word| !word.is_empty());
     match words.next()? {
         b"full" => Some(Handback::Full),
@@ -48,21 +50,21 @@ pub(crate) fn handback(fields: &HeaderMap, nonce: &HeaderValue) -> Option<Handba
 mod tests {
     use super::*;
 
-    fn response(mark: &str) -> HeaderMap {
-        let mut fields = HeaderMap::new();
-        fields.insert(headers::HANDBACK, mark.parse().unwrap());
+    fn response(mark: &str) -> Fields {
+        let mut fields = Fields::default();
+        fields.append(Name::Handback, mark.as_bytes());
         fields
     }
 
     #[test]
     fn only_the_current_attempts_nonce_is_accepted() {
-        let nonce = HeaderValue::from_static("00c0ffee00c0ffee");
+        let nonce = *b"00c0ffee00c0ffee";
         assert_eq!(handback(&response("00c0ffee00c0ffee full free=0"), &nonce), Some(Handback::Full));
         assert_eq!(handback(&response("00c0ffee00c0ffee not-sent"), &nonce), Some(Handback::NotSent));
         for forged in ["11c0ffee00c0ffee full", "full", "", "00c0ffee00c0ffee", "00c0ffee00c0ffee else"] {
             assert_eq!(handback(&response(forged), &nonce), None, "{forged}");
         }
-        assert_eq!(handback(&HeaderMap::new(), &nonce), None);
+        assert_eq!(handback(&Fields::default(), &nonce), None);
     }
 
     #[test]

@@ -3,10 +3,11 @@
 use super::context::RequestContext;
 use crate::probing::ejection;
 use crate::revision::Revision;
-use http::{HeaderMap, StatusCode};
+use http::StatusCode;
 use http_proxy::admission::limiter::Permit;
 use http_proxy::body::meter::{Ended, Meter};
-use http_proxy::message::headers::REASON;
+use http_proxy::message::fields::Fields;
+use http_proxy::message::name::Name;
 use http_proxy::message::reason_code::ReasonCode;
 use model::moment::Moment;
 use policy::admission::server_errors::is_server_error;
@@ -33,11 +34,11 @@ pub(super) fn record_response(ctx: &RequestContext, permit: &Permit, status: u16
 
 /// Returns the reason code of an error response that a sidecar has sent in place of the app's.
 #[inline]
-pub(super) fn sidecar_reason(ctx: &RequestContext, status: StatusCode, fields: &HeaderMap) -> Option<ReasonCode> {
+pub(super) fn sidecar_reason(ctx: &RequestContext, status: StatusCode, fields: &Fields) -> Option<ReasonCode> {
     if !status.is_server_error() || ctx.revision.is_plain() {
         return None;
     }
-    ReasonCode::from_name(fields.get(REASON)?.as_bytes())
+    ReasonCode::from_name(fields.get(Name::Reason)?)
 }
 
 /// A meter that records a response which a timeout cuts off, or which its pod breaks off.
@@ -54,30 +55,5 @@ impl Meter for Cutoff {
             Ended::Broken => self.revision.note_cut_off(ReasonCode::BadAnswer),
             Ended::Whole | Ended::Left => {}
         }
-    }
-}
-
-/// Combines a meter with a [`Cutoff`]. A tuple of meters would do the same, but its second meter must be boxed.
-pub(super) struct WithCutoff<M> {
-    pub(super) meter: M,
-    pub(super) cutoff: Cutoff,
-}
-
-impl<M: Meter> Meter for WithCutoff<M> {
-    fn passed(&mut self, bytes: usize) {
-        self.meter.passed(bytes);
-    }
-
-    fn trailers(&mut self, fields: &HeaderMap) {
-        self.meter.trailers(fields);
-    }
-
-    fn stalled(&mut self) {
-        self.meter.stalled();
-    }
-
-    fn ended(&mut self, how: Ended, at: Instant) {
-        self.meter.ended(how, at);
-        self.cutoff.ended(how, at);
     }
 }

@@ -4,10 +4,12 @@
 use crate::Activator;
 use crate::health::Health;
 use bytes::Bytes;
-use http::header::{CONTENT_TYPE, HeaderMap, HeaderValue, USER_AGENT, X_CONTENT_TYPE_OPTIONS};
+use http::header::{CONTENT_TYPE, HeaderValue, X_CONTENT_TYPE_OPTIONS};
 use http::{Response, StatusCode};
 use http_proxy::body::Body;
-use http_proxy::message::headers;
+use http_proxy::message::fields::Fields;
+use http_proxy::message::head;
+use http_proxy::message::name::Name;
 use http_proxy::message::reason_code::ReasonCode;
 use http_proxy::server::downstream::Downstream;
 use http_proxy::server::probe;
@@ -30,13 +32,13 @@ pub(crate) enum Probe {
 
 impl Probe {
     /// Returns the kind of probe that a request is, if any. Untrusted headers must have been removed.
-    pub(crate) fn detect(fields: &HeaderMap, activator: &Activator, downstream: &Downstream) -> Option<Probe> {
-        if activator.shared.may_be_kubelet(downstream) && is_kubelet(fields) {
+    #[inline]
+    pub(crate) fn detect(fields: &Fields, activator: &Activator, downstream: &Downstream) -> Option<Probe> {
+        if head::is_kubelet_probe(fields) && activator.shared.may_be_kubelet(downstream) {
             return Some(Probe::Health);
         }
-        let kind = fields.get(headers::NETWORK_PROBE).filter(|kind| !kind.is_empty())?;
-        Some(match kind.as_bytes() {
-            b"probe" => Probe::Ingress(fields.get(headers::NETWORK_HASH).cloned()),
+        Some(match fields.get(Name::NetworkProbe).filter(|kind| !kind.is_empty())? {
+            b"probe" => Probe::Ingress(head::probe_hash(fields)),
             b"activator" => Probe::Activator,
             other => Probe::Unexpected(String::from_utf8_lossy(other).into_owned()),
         })
@@ -60,11 +62,6 @@ impl Probe {
             }
         }
     }
-}
-
-fn is_kubelet(fields: &HeaderMap) -> bool {
-    let agent = fields.get(USER_AGENT).map_or(&b""[..], HeaderValue::as_bytes);
-    agent.starts_with(b"kube-probe/") || fields.get(headers::KUBELET_PROBE).is_some_and(|mark| !mark.is_empty())
 }
 
 fn unhealthy(problem: &'static str) -> Response<Body> {
@@ -103,12 +100,14 @@ mod tests {
 
     #[test]
     fn the_kubelet_is_detected_by_user_agent_or_probe_header() {
-        let fields = |name: http::HeaderName, value: &'static str| -> HeaderMap {
-            [(name, HeaderValue::from_static(value))].into_iter().collect()
+        let is_kubelet = |name: Name, value: &str| {
+            let mut fields = Fields::default();
+            fields.append(name, value.as_bytes());
+            head::is_kubelet_probe(&fields)
         };
-        assert!(is_kubelet(&fields(USER_AGENT, "kube-probe/1.30")));
-        assert!(is_kubelet(&fields(headers::KUBELET_PROBE, "x")));
-        assert!(!is_kubelet(&fields(headers::KUBELET_PROBE, "")));
-        assert!(!is_kubelet(&fields(USER_AGENT, "Knative-Ingress-Probe")));
+        assert!(is_kubelet(Name::UserAgent, "kube-probe/1.30"));
+        assert!(is_kubelet(Name::KubeletProbe, "x"));
+        assert!(!is_kubelet(Name::KubeletProbe, ""));
+        assert!(!is_kubelet(Name::UserAgent, "Knative-Ingress-Probe"));
     }
 }

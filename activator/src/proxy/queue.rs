@@ -4,25 +4,24 @@
 //! that must wait becomes `Queued`, and then `Granted` if it has a slot but no memory to run yet. Each poll takes the
 //! state out of the context, and puts it back only if the request must wait longer.
 
-use super::context::{Granted, InboundRequest, Queued, RequestContext, Slot};
-use super::hold::{HeldParts, Reservation};
-use super::parked::Parked;
+use super::context::{Granted, InboundRequest, Queued, RequestContext, Session, Slot};
+use super::hold::Reservation;
 use super::{admit, client, memory, reject, respond, successor, waiting_page, wake_rules};
 use crate::probing::free_slots;
 use crate::revision::plain;
 use crate::revision::start_failure::TRIAL_MAX;
 use crate::revision::wake::ColdStart;
-use http::{Response, StatusCode, Version};
+use http::{StatusCode, Version};
 use http_proxy::admission::limiter::departure::WaitingClient;
 use http_proxy::admission::limiter::{Acquisition, Permit, Waiting};
 use http_proxy::body::Body;
 use http_proxy::body::deadline::Deadlines;
 use http_proxy::body::held::HoldError;
 use http_proxy::message::reason_code::ReasonCode;
+use http_proxy::message::response::Reply;
 use http_proxy::server::refusal::Refusal;
 use policy::admission::admit::Refused;
 use runtime::clock;
-use std::future::poll_fn;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
@@ -30,39 +29,19 @@ use tokio::time::Instant;
 
 /// How often a request that has a slot asks again for the memory to run.
 const MEMORY_RETRY: Duration = Duration::from_millis(100);
-/// While the activator holds fewer requests than this, packing one is not worth its CPU time.
-const PACK_FROM: usize = 128;
+/// While the activator holds fewer requests than this, shrinking an HTTP/2 request is not worth its CPU time.
+const SHRINK_FROM: usize = 128;
 
-/// Waits for a slot on the general path. The request may be packed while it waits, and is returned with the result.
-pub(super) async fn acquire(
-    ctx: &mut RequestContext,
-    request: Box<InboundRequest>,
-) -> (Box<InboundRequest>, Result<Permit, Refusal>) {
-    let Slot::Requested(Acquisition::Wait(position)) = &ctx.admission.slot else {
-        // The request has a slot or a refusal already, so it is neither packed nor held.
-        return (request, poll_fn(|cx| poll_acquire(ctx, HeldParts::default, cx)).await);
-    };
-    // The limiter does not know the client of a request that a pod has handed back.
-    if ctx.session.activator.shared.behavior.reorder_queue {
-        position.identify(client::address(&ctx.session, &request.parts));
+/// Frees the spare memory of a request that is about to wait.
+pub(super) fn shrink(session: &Session, request: &mut InboundRequest) {
+    if request.head.version != Version::HTTP_2 || session.activator.shared.budgets.requests.used() >= SHRINK_FROM {
+        request.shrink();
     }
-    // An HTTP/1 head is always packed, because it keeps its connection's read buffer alive.
-    if request.parts.version == Version::HTTP_2 && ctx.session.activator.shared.budgets.requests.used() < PACK_FROM {
-        let acquired = poll_fn(|cx| poll_acquire(ctx, || request.held_parts(), cx)).await;
-        return (request, acquired);
-    }
-    let parked = Parked::new(request);
-    let acquired = poll_fn(|cx| poll_acquire(ctx, || parked.held_parts(), cx)).await;
-    (parked.resume(), acquired)
 }
 
-/// Polls for a slot or a refusal, and buffers the start of the body meanwhile. `held_parts` is called when the request
-/// enters the queue.
-pub(super) fn poll_acquire(
-    ctx: &mut RequestContext,
-    held_parts: impl Fn() -> HeldParts,
-    cx: &mut Context<'_>,
-) -> Poll<Result<Permit, Refusal>> {
+/// Polls for a slot or a refusal, and buffers the start of the body meanwhile.
+#[inline]
+pub(super) fn poll_acquire(ctx: &mut RequestContext, cx: &mut Context<'_>) -> Poll<Result<Permit, Refusal>> {
     let result = loop {
         let result = match std::mem::replace(&mut ctx.admission.slot, Slot::Taken) {
             Slot::Requested(Acquisition::Go(permit)) => Ok(permit),
@@ -70,12 +49,13 @@ pub(super) fn poll_acquire(
             Slot::Requested(Acquisition::Wait(position)) if successor::exists(ctx) && !position.is_pinned() => {
                 Err(Refused::RevisionRemoved.into())
             }
-            Slot::Requested(Acquisition::Wait(position)) => match enqueue(ctx, position, held_parts()) {
+            Slot::Requested(Acquisition::Wait(position)) => match enqueue(ctx, position) {
                 Ok(queued) => ready!(poll_queued(ctx, queued, cx)),
                 Err(refusal) => Err(refusal),
             },
             Slot::Queued(queued) => ready!(poll_queued(ctx, queued, cx)),
             Slot::Granted(granted) => ready!(poll_memory(ctx, granted.permit, granted.queued, cx)),
+            Slot::Acquired(result) => return Poll::Ready(result.map_err(|refusal| *refusal)),
             Slot::Taken => unreachable!("a request acquires a slot only after admission or requeueing"),
         };
         // A request whose revision has been replaced starts over at the successor.
@@ -95,7 +75,7 @@ pub(super) fn poll_acquire(
 }
 
 /// Returns the response to a request that got no slot.
-pub(super) fn give_up(ctx: &mut RequestContext, refusal: Refusal) -> Response<Body> {
+pub(super) fn give_up(ctx: &mut RequestContext, refusal: Refusal) -> Reply<Body> {
     ctx.mark_responded();
     // Pausing a revision empties its queue with an arbitrary reason, so `refusal` is ignored.
     if ctx.revision.is_paused() {
@@ -111,7 +91,7 @@ pub(super) fn give_up(ctx: &mut RequestContext, refusal: Refusal) -> Response<Bo
 }
 
 /// Charges the request as a held one, and starts its timeout.
-fn enqueue(ctx: &mut RequestContext, position: Waiting, parts: HeldParts) -> Result<Queued, Refusal> {
+fn enqueue(ctx: &mut RequestContext, position: Waiting) -> Result<Queued, Refusal> {
     if let Some(log) = &ctx.session.log {
         log.step(format_args!("the request waits for a {}", if ctx.revision.is_at_zero() { "pod" } else { "slot" }));
     }
@@ -128,7 +108,7 @@ fn enqueue(ctx: &mut RequestContext, position: Waiting, parts: HeldParts) -> Res
         deadline = deadline.min(Instant::now() + TRIAL_MAX);
     }
     let reservation = Reservation::take(revision).ok_or_else(|| Refusal::new(ReasonCode::QueueFull))?;
-    let held = reservation.hold(revision, parts, ctx.session.log_bytes());
+    let held = reservation.hold(revision, ctx.request.held_parts(), ctx.session.log_bytes());
     free_slots::poll_full_pods(revision, &downstream.worker);
     let timeout = downstream.worker.wheel().sleep_until(deadline);
     Ok(Queued { position, timeout, timeout_reason, held, _trial: trial })

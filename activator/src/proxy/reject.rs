@@ -12,13 +12,14 @@ use http::{Response, StatusCode};
 use http_proxy::body::Body;
 use http_proxy::body::upload::Upload;
 use http_proxy::message::reason_code::ReasonCode;
+use http_proxy::message::response::Reply;
 use http_proxy::server::refusal::Refusal;
 
 /// Knative's text for a timeout, which the default mode uses too.
 const TIMEOUT_TEXT: &str = "activator request timeout";
 
 /// Ends an admitted request with an error.
-pub(super) fn reject(ctx: &mut RequestContext, refusal: Refusal) -> Response<Body> {
+pub(super) fn reject(ctx: &mut RequestContext, refusal: Refusal) -> Reply<Body> {
     ctx.mark_responded();
     ctx.stop_watching_for_departure();
     let response = after_upload(&ctx.session, &ctx.revision, refusal);

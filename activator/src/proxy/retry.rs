@@ -8,14 +8,14 @@
 
 use super::context::{RequestContext, Slot};
 use super::upstream::{AttemptOutcome, UpstreamResponse};
-use super::{admit, reject};
+use super::{admit, client, reject};
 use crate::probing::ejection;
 use http_proxy::admission::limiter::{Acquisition, Permit, RequeueCause};
 use http_proxy::body::upload::Upload;
 use http_proxy::server::refusal::Refusal;
 use policy::admission::admit::PodKey;
 use policy::admission::eject::FailureKind;
-use policy::admission::retry::{Attempts, Failure, Repeat};
+use policy::admission::retry::Failure;
 
 /// What follows an attempt.
 pub(super) enum Verdict {
@@ -33,18 +33,13 @@ pub(super) enum Retry {
 }
 
 /// Decides what follows an attempt, and counts a failure of the pod towards its ejection.
-///
-/// `repeat` must be `Never` unless the body is buffered.
-pub(super) async fn classify(
-    ctx: &mut RequestContext,
-    pod: PodKey,
-    outcome: AttemptOutcome,
-    repeat: Repeat,
-) -> Verdict {
-    ctx.session.telemetry.tried(summary(&outcome));
+pub(super) async fn classify(ctx: &mut RequestContext, pod: PodKey, outcome: AttemptOutcome) -> Verdict {
+    if let Some(why) = why_no_response(&outcome) {
+        ctx.session.telemetry.tried(Err(why));
+    }
     let (verdict, pod_failure) = match outcome {
         AttemptOutcome::NotServed(cause) => return Verdict::Retry(Retry::NotServed(cause)),
-        AttemptOutcome::Response { response, pod_failure } => (Verdict::Respond(response), pod_failure),
+        AttemptOutcome::Response { response, pod_failure } => (Verdict::Respond(Box::new(response)), pod_failure),
         AttemptOutcome::TimedOut(reason) => {
             // One route's short timeout must not eject a pod that other routes use.
             let pod_failure = if ctx.session.rule_with_timeouts().is_some() { None } else { Some(FailureKind::Late) };
@@ -69,27 +64,19 @@ pub(super) async fn classify(
     if !is_reset_by_app {
         return verdict;
     }
-    if !count_dropped_attempt(&mut ctx.attempts, repeat) {
+    let repeat = ctx.request.repeat(ctx.session.activator.shared.config.compat);
+    if !ctx.attempts.may_retry(Failure::Dropped { was_reused: false }, repeat, ctx.request.body.is_buffered()) {
         return verdict;
     }
-    // The probe is rare, so its future is boxed.
-    let is_alive = Box::pin(ejection::passes_probe(&ctx.revision, pod, worker)).await;
+    let is_alive = ejection::passes_probe(&ctx.revision, pod, worker).await;
     if is_alive { verdict } else { Verdict::Retry(Retry::PodDied) }
-}
-
-/// Counts an attempt that the app has dropped, and returns whether another attempt may follow.
-#[inline]
-fn count_dropped_attempt(attempts: &mut Attempts, repeat: Repeat) -> bool {
-    // `repeat` already forbids a retry if the body is not buffered.
-    let is_buffered = true;
-    attempts.may_retry(Failure::Dropped { was_reused: false }, repeat, is_buffered)
 }
 
 /// Gives up the slot, and puts the request back at its old position in the queue. A pod that is unreachable or dead
 /// is ejected.
 pub(super) fn requeue(ctx: &mut RequestContext, permit: Permit, why: Retry) {
     ctx.stop_watching_for_departure();
-    let RequestContext { session, revision, admission, .. } = ctx;
+    let RequestContext { session, request, revision, admission, .. } = ctx;
     if permit.is_pinned() && matches!(why, Retry::NotServed(RequeueCause::Full)) {
         // It waits for the same pod again, and so is no load.
         admission.in_flight = None;
@@ -120,19 +107,23 @@ pub(super) fn requeue(ctx: &mut RequestContext, permit: Permit, why: Retry) {
         Retry::PodDied => ejection::confirm_dead(revision, pod, worker),
         Retry::NotServed(RequeueCause::Gone | RequeueCause::Full) => {}
     }
+    // The limiter does not know the client of a request that a pod has handed back.
+    if session.activator.shared.behavior.reorder_queue {
+        position.identify(client::address(session, &request.head));
+    }
     session.telemetry.queued();
     admission.slot = Slot::Requested(Acquisition::Wait(position));
 }
 
-/// Returns the response status, or why there is none, for metrics and traces.
-fn summary(outcome: &AttemptOutcome) -> Result<u16, &'static str> {
-    match outcome {
-        AttemptOutcome::Response { response: upstream, .. } => Ok(upstream.response.status().as_u16()),
-        AttemptOutcome::NotServed(RequeueCause::Gone) => Err("the pod is gone"),
-        AttemptOutcome::NotServed(RequeueCause::Full) => Err("handed back: full"),
-        AttemptOutcome::NotServed(RequeueCause::Ejected) => Err("not sent"),
+/// Returns why an attempt got no response, for metrics and traces.
+fn why_no_response(outcome: &AttemptOutcome) -> Option<&'static str> {
+    Some(match outcome {
+        AttemptOutcome::Response { .. } => return None,
+        AttemptOutcome::NotServed(RequeueCause::Gone) => "the pod is gone",
+        AttemptOutcome::NotServed(RequeueCause::Full) => "handed back: full",
+        AttemptOutcome::NotServed(RequeueCause::Ejected) => "not sent",
         AttemptOutcome::TimedOut(reason) | AttemptOutcome::Error { refusal: Refusal { reason, .. }, .. } => {
-            Err(reason.name())
+            reason.name()
         }
-    }
+    })
 }

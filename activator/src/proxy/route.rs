@@ -18,7 +18,7 @@ use http::Response;
 use http::header::LOCATION;
 use http_proxy::body::Body;
 use http_proxy::message::reason_code::ReasonCode;
-use http_proxy::message::view::RequestHead;
+use http_proxy::message::request::RequestHead;
 use http_proxy::server::refusal::Refusal;
 use std::sync::Arc;
 
@@ -53,7 +53,7 @@ impl From<Box<Refusal>> for Stop {
 }
 
 #[inline]
-pub(super) fn route(session: &mut Session, head: &mut impl RequestHead) -> Routed {
+pub(super) fn route(session: &mut Session, head: &mut RequestHead) -> Routed {
     let mut earlier_passes = 0;
     let destination = match find_destination(session, head, &mut earlier_passes) {
         Ok(destination) => Ok(destination),
@@ -71,7 +71,7 @@ pub(super) fn route(session: &mut Session, head: &mut impl RequestHead) -> Route
 }
 
 /// Completes the routing of a request whose client has been authenticated.
-pub(super) fn resume(session: &mut Session, unverified: &Unverified, head: &mut impl RequestHead) -> Outcome {
+pub(super) fn resume(session: &mut Session, unverified: &Unverified, head: &mut RequestHead) -> Outcome {
     let earlier_passes = loops::passes_for(unverified.rule.spec(), head);
     let table = session.activator.shared.table.load();
     let destination = apply_rule(session, &table, &unverified.port, head, (&unverified.rule, unverified.prefix));
@@ -83,7 +83,7 @@ pub(super) fn resume(session: &mut Session, unverified: &Unverified, head: &mut 
 pub(super) fn for_auth(
     session: &mut Session,
     guarded: &Unverified,
-    head: &mut impl RequestHead,
+    head: &mut RequestHead,
 ) -> Result<Outcome, &'static str> {
     let port = &guarded.port;
     let (rule, prefix) = port.find_for_auth(head, &guarded.rule).ok_or("no rule of the same host has its path")?;
@@ -107,7 +107,7 @@ pub(super) fn for_auth(
 #[inline(always)]
 fn finish_routing(
     session: &mut Session,
-    head: &mut impl RequestHead,
+    head: &mut RequestHead,
     destination: Result<Destination, Box<Refusal>>,
     earlier_passes: usize,
 ) -> Outcome {
@@ -144,7 +144,7 @@ fn finish_routing(
 /// headers.
 fn find_destination(
     session: &mut Session,
-    head: &mut impl RequestHead,
+    head: &mut RequestHead,
     earlier_passes: &mut usize,
 ) -> Result<Destination, Stop> {
     let shared = &session.activator.shared;
@@ -180,7 +180,7 @@ fn find_rule<'t>(
     session: &mut Session,
     table: &Contents,
     port: &'t Arc<PortTable>,
-    head: &mut impl RequestHead,
+    head: &mut RequestHead,
 ) -> Result<Found<'t>, Stop> {
     let edge::Identified { log, forwarded } = edge::identify(head, session, port.spec.public_port);
     session.log = log;
@@ -213,7 +213,7 @@ fn apply_rule(
     session: &mut Session,
     table: &Contents,
     port: &PortTable,
-    head: &mut impl RequestHead,
+    head: &mut RequestHead,
     found: Found<'_>,
 ) -> Result<Destination, Box<Refusal>> {
     let (rule, _prefix) = found;

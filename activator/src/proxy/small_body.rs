@@ -12,6 +12,7 @@ use crate::revision::Revision;
 use http::Response;
 use http_proxy::body::Body;
 use http_proxy::body::held::HoldError;
+use http_proxy::body::replay::ReplayBody;
 use http_proxy::body::upload::Upload;
 use http_proxy::message::reason_code::ReasonCode;
 use http_proxy::server::refusal::Refusal;
@@ -28,9 +29,8 @@ const QUIET: Duration = Duration::from_millis(250);
 const QUIET_PERIODS_MAX: usize = 20;
 
 /// Returns whether the request must [`wait`] for its body.
-pub(super) fn is_awaited(session: &Session, revision: &Revision, request: &InboundRequest) -> bool {
-    request.body.is_some()
-        && (must_arrive_first(session, revision, request) || read_ahead_limit(session, revision).is_some())
+pub(super) fn is_awaited(session: &Session, revision: &Revision, body: &ReplayBody) -> bool {
+    must_arrive_first(session, revision, body) || read_ahead_limit(session, revision).is_some()
 }
 
 /// Returns how many more bytes the size limit of a streamed body allows, if the body is to be read ahead.
@@ -54,9 +54,8 @@ fn remaining_allowance(session: &Session) -> Option<u64> {
 ///
 /// This applies only to a small body. A longer body, or one of unknown length, may be a stream that waits for the
 /// response.
-fn must_arrive_first(session: &Session, revision: &Revision, request: &InboundRequest) -> bool {
-    let is_small = request.body.as_ref().is_some_and(|body| body.fits_prefix());
-    is_small && session.activator.shared.behavior.await_small_bodies && revision.has_limit()
+fn must_arrive_first(session: &Session, revision: &Revision, body: &ReplayBody) -> bool {
+    body.fits_prefix() && session.activator.shared.behavior.await_small_bodies && revision.has_limit()
 }
 
 /// Waits for the body, unless that would exceed the limits on held requests. `Err` is the response to a request whose
@@ -66,8 +65,8 @@ pub(super) async fn wait(
     revision: &Revision,
     request: &InboundRequest,
 ) -> Result<(), Box<Response<Body>>> {
-    let Some(reservation) = Reservation::take(revision) else { return Ok(()) };
-    if let Some((limit, body)) = read_ahead_limit(session, revision).zip(request.body.as_ref()) {
+    let Some((body, reservation)) = request.body.streamed().zip(Reservation::take(revision)) else { return Ok(()) };
+    if let Some(limit) = read_ahead_limit(session, revision) {
         for _ in 0..QUIET_PERIODS_MAX {
             let allowance_before = remaining_allowance(session);
             // One byte beyond the limit shows that the body is too large.
@@ -82,7 +81,7 @@ pub(super) async fn wait(
             }
         }
     }
-    if !must_arrive_first(session, revision, request) {
+    if !must_arrive_first(session, revision, body) {
         return Ok(());
     }
 

@@ -6,26 +6,30 @@ use super::offer::{self, Handback};
 use crate::revision::pods::Pod;
 use crate::revision::{passthrough, plain};
 use crate::routing::filters::Matched;
-use http::header::{CONTENT_LENGTH, EXPECT, HeaderValue, UPGRADE};
-use http::request::Parts;
-use http::{Request, Response, Version};
+use http::Version;
 use http_proxy::admission::limiter::{Permit, RequeueCause};
-use http_proxy::body::Body;
 use http_proxy::body::deadline::Deadlines;
 use http_proxy::body::replay::ReplayBody;
 use http_proxy::client::delivery::Delivery;
 use http_proxy::client::{Received, SendError};
+use http_proxy::message::name::Name;
+use http_proxy::message::offer::Offer;
 use http_proxy::message::reason_code::ReasonCode;
+use http_proxy::message::response::Reply;
 use http_proxy::message::upgrade::decline_http2;
-use http_proxy::message::{headers, target};
 use http_proxy::protocol::cause::Cause;
 use http_proxy::protocol::h1::{Break, Hold};
 use http_proxy::server::refusal::Refusal;
+use model::moment::Moment;
 use model::revision::Timeouts;
 use model::world::Protocol;
 use policy::admission::eject::FailureKind;
 use routes::rule::Rule;
+use runtime::clock;
+use std::future::{Future, poll_fn};
+use std::pin::pin;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -44,9 +48,10 @@ pub(super) struct AdditionalTarget {
 }
 
 /// How an attempt ended. `pod_failure` is set if the pod is at fault.
+#[expect(clippy::large_enum_variant, reason = "nearly every attempt ends with the large variant")]
 pub(super) enum AttemptOutcome {
     /// The app has responded, or its sidecar has reported a failure.
-    Response { response: Box<UpstreamResponse>, pod_failure: Option<FailureKind> },
+    Response { response: UpstreamResponse, pod_failure: Option<FailureKind> },
     /// The app never saw the request, and the whole request is still buffered. The cause decides what happens to the
     /// pod:
     ///
@@ -62,25 +67,28 @@ pub(super) enum AttemptOutcome {
 
 /// A response whose body is still to come.
 pub(super) struct UpstreamResponse {
-    pub(super) response: Response<Received>,
+    pub(super) reply: Reply<Received>,
+    /// When the head arrived, on both clocks.
+    pub(super) arrived: (Instant, Moment),
     pub(super) deadlines: Deadlines,
     pub(super) has_sidecar: bool,
 }
 
 /// Where an attempt goes and how long it may take.
-pub(super) struct Attempt {
-    pub(super) pod: Arc<Pod>,
+struct Attempt {
+    pod: Arc<Pod>,
     /// The nonce, if the request is an [`offer`].
-    pub(super) nonce: Option<HeaderValue>,
-    pub(super) timeouts: Timeouts,
-    pub(super) progress_timeout: Option<Duration>,
+    nonce: Option<Offer>,
+    timeouts: Timeouts,
+    progress_timeout: Option<Duration>,
     /// The time from which the timeouts run.
-    pub(super) timeouts_start: Instant,
+    timeouts_start: Instant,
 }
 
 impl Attempt {
     /// Prepares an attempt at the permit's pod. Returns `None` if the pod was removed after the slot was granted.
-    pub(super) fn new(ctx: &mut RequestContext, permit: &Permit) -> Option<Attempt> {
+    #[inline]
+    fn new(ctx: &mut RequestContext, permit: &Permit) -> Option<Attempt> {
         let pod = ctx.revision.pod_of(permit)?;
         if let Some(sticky) = &mut ctx.session.sticky {
             sticky.served_by = Some(pod.tag());
@@ -109,35 +117,39 @@ impl Attempt {
         Some(Attempt { pod, nonce, timeouts, progress_timeout, timeouts_start })
     }
 
-    /// Interprets the pool's result. `is_buffered` says whether the whole body is still buffered.
-    pub(super) fn outcome(
+    /// Interprets the pool's result.
+    #[inline]
+    fn outcome(
         &self,
-        ctx: &RequestContext,
-        result: Result<Response<Received>, SendError>,
+        ctx: &mut RequestContext,
+        result: Result<Reply<Received>, SendError>,
         deadlines: Deadlines,
-        is_buffered: bool,
     ) -> AttemptOutcome {
-        let response = match result {
-            Ok(response) => response,
-            Err(error) => return self.failed(ctx, error, is_buffered),
+        let reply = match result {
+            Ok(reply) => reply,
+            Err(error) => return self.failed(ctx, error),
         };
         if let Some(nonce) = &self.nonce
-            && let Some(handback) = offer::handback(response.headers(), nonce)
+            && let Some(handback) = offer::handback(&reply.head, nonce.as_bytes())
         {
-            return self.handed_back(ctx, handback, is_buffered);
+            return self.handed_back(ctx, handback);
         }
-        let pod_failure = self.pod.condition.reported_failure(response.headers());
+        let now = Instant::now();
+        let moment = clock::at(now);
+        ctx.session.telemetry.answered_at(reply.head.status().as_u16(), moment);
+        let pod_failure = self.pod.condition.reported_failure(&reply.head);
         if pod_failure.is_none() {
             self.pod.condition.record_success();
-            abandon::note_response(ctx, &self.pod);
+            abandon::note_response(ctx, &self.pod, moment);
         }
-        let response = UpstreamResponse { response, deadlines, has_sidecar: self.pod.condition.has_sidecar() };
-        AttemptOutcome::Response { response: Box::new(response), pod_failure }
+        let has_sidecar = self.pod.condition.has_sidecar();
+        let response = UpstreamResponse { reply, arrived: (now, moment), deadlines, has_sidecar };
+        AttemptOutcome::Response { response, pod_failure }
     }
 
     /// Interprets an attempt that the sidecar has handed back.
-    fn handed_back(&self, ctx: &RequestContext, why: Handback, is_buffered: bool) -> AttemptOutcome {
-        if !is_buffered {
+    fn handed_back(&self, ctx: &RequestContext, why: Handback) -> AttemptOutcome {
+        if !ctx.request.body.is_buffered() {
             return AttemptOutcome::Error { refusal: Refusal::unprocessed(), pod_failure: None };
         }
         tracing::debug!(revision = %ctx.revision.id, pod = %self.pod.name, ?why, "a request was handed back");
@@ -151,13 +163,13 @@ impl Attempt {
     }
 
     /// Interprets an attempt that got no response.
-    fn failed(&self, ctx: &RequestContext, error: SendError, is_buffered: bool) -> AttemptOutcome {
+    fn failed(&self, ctx: &RequestContext, error: SendError) -> AttemptOutcome {
         let revision = &ctx.revision.id;
         let pod = &self.pod.name;
         if let Some(refusal) = Refusal::for_request_error(&error) {
             return AttemptOutcome::Error { refusal, pod_failure: None };
         }
-        let may_requeue = is_buffered && ctx.session.activator.shared.behavior.retry;
+        let may_requeue = ctx.request.body.is_buffered() && ctx.session.activator.shared.behavior.retry;
         let is_connect_timeout = matches!(error, SendError::NotSent { cause: Cause::ConnectTimeout(_) });
         if may_requeue
             && is_connect_timeout
@@ -240,7 +252,6 @@ fn with_margin(timeout: Duration) -> Duration {
 /// Sends the request to the pod that `permit` belongs to, at its main port unless `additional` names another.
 pub(super) async fn send(
     ctx: &mut RequestContext,
-    request: &InboundRequest,
     permit: &mut Permit,
     additional: Option<&AdditionalTarget>,
 ) -> AttemptOutcome {
@@ -252,13 +263,16 @@ pub(super) async fn send(
     }
     if ctx.session.matched.is_some() {
         // The rule or its auth server may have added credentials.
-        ctx.session.downstream.note_credentials(&request.parts.headers);
+        ctx.session.downstream.note_credentials(&ctx.request.head);
     }
-    ctx.session.downstream.note_login_pod(&request.parts.headers, ctx.revision.number, permit.pod());
-    let (mut outgoing, mut delivery) = outgoing(ctx, request, &attempt, additional);
-    let worker = &ctx.session.downstream.worker;
+    ctx.session.downstream.note_login_pod(&ctx.request.head, ctx.revision.number, permit.pod());
+    let client_version = ctx.request.head.version;
+    translate(ctx, &attempt.pod, additional);
+    ctx.request.head.restore_host();
+    let unaddressed = ctx.request.head.checkpoint();
+    let mut delivery = address(ctx, &attempt, additional.is_some());
     let pod = &attempt.pod;
-    let mut deadlines = Deadlines::since(worker.wheel(), &attempt.timeouts, attempt.timeouts_start);
+    let mut deadlines = Deadlines::for_client(&ctx.session.downstream, &attempt.timeouts, attempt.timeouts_start);
     deadlines.require_progress(attempt.progress_timeout);
     if let Some(upload) = ctx.session.upload.as_ref()
         && ctx.session.activator.shared.behavior.upload_resets_idle
@@ -272,98 +286,104 @@ pub(super) async fn send(
             upload.extend(&mut deadlines);
         }
     }
-    let RequestContext { session, revision, granted, .. } = ctx;
-    let guard =
-        AbandonGuard { call: &mut delivery, deadlines: &mut deadlines, permit, revision, pod, session, granted };
-    let mut pool = session.downstream.pool_for(outgoing.headers());
-    if let Some(tls) = &revision.backend_tls {
-        plain::encrypt(&mut outgoing, tls);
-        pool = pool.for_unverified_tls();
-    }
-    let result = tokio::select! {
-        result = pool.deliver(pod.address, outgoing, guard.call) => Ok(result),
-        reason = guard.deadlines.expired() => Err(reason),
+    let result = {
+        let body = ctx.session.telemetry.reads(ctx.request.body.rewound());
+        let RequestContext { session, request: InboundRequest { head, .. }, revision, granted, .. } = ctx;
+        let pool = session.downstream.pool_for(head);
+        let pool = if revision.backend_tls.is_some() { pool.for_unverified_tls() } else { pool };
+        let guard =
+            AbandonGuard { call: &mut delivery, deadlines: &mut deadlines, permit, revision, pod, session, granted };
+        let result = {
+            let mut sending = pin!(pool.forward(pod.address, head, body, guard.call));
+            poll_fn(|cx| match sending.as_mut().poll(cx) {
+                Poll::Pending => guard.deadlines.poll_expired(cx).map(Err),
+                sent => sent.map(Ok),
+            })
+            .await
+        };
+        guard.disarm();
+        result
     };
-    guard.disarm();
     ctx.attempts = delivery.attempts;
-    match result {
-        Ok(result) => attempt.outcome(ctx, result, deadlines, request.is_buffered()),
-        Err(reason) => AttemptOutcome::TimedOut(reason),
+    let outcome = result.map_or_else(AttemptOutcome::TimedOut, |result| attempt.outcome(ctx, result, deadlines));
+    if !matches!(outcome, AttemptOutcome::Response { pod_failure: None, .. }) {
+        // Another attempt may follow.
+        ctx.request.head.restore(unaddressed);
+        ctx.request.head.version = client_version;
     }
+    outcome
 }
 
-/// Builds the request for this attempt's pod, and the options with which the pool delivers it.
-fn outgoing(
-    ctx: &mut RequestContext,
-    request: &InboundRequest,
-    attempt: &Attempt,
-    additional: Option<&AdditionalTarget>,
-) -> (Request<Body>, Delivery) {
-    let mut parts = request.parts.clone();
+/// Addresses the request to this attempt's pod, and returns the options with which the pool delivers it.
+#[inline]
+fn address(ctx: &mut RequestContext, attempt: &Attempt, is_additional_port: bool) -> Delivery {
+    let hold = hold_body(ctx, attempt.nonce.is_some());
+    let RequestContext { session, request, revision, .. } = ctx;
+    let head = &mut request.head;
     let pod = &attempt.pod;
-    // Formatting the address for each request would cost 2,000 instructions.
-    if let Ok(host) = HeaderValue::from_str(&pod.host) {
-        target::to_host(&mut parts, host);
+    let has_sidecar = pod.condition.has_sidecar();
+    if has_sidecar {
+        // As in Knative, the client's host travels in this header, even if it is empty.
+        head.append_host_as(Name::OriginalHost);
+    }
+    if has_sidecar || head.host_bytes().is_empty() {
+        // Formatting the address for each request would cost 2,000 instructions.
+        head.address(pod.host.as_bytes());
+    }
+    if revision.uses_passthrough() {
+        passthrough::mark(head, &revision.id, has_sidecar);
     }
     if let Some(nonce) = &attempt.nonce {
-        parts.headers.insert(headers::OFFER, nonce.clone());
+        head.set(Name::Offer, nonce.as_bytes());
     }
-    pod.authorize(&mut parts.headers);
-    // The sidecar must count a request that the activator has not, and this header would tell the sidecar not to.
-    if ctx.admission.in_flight.is_none() {
-        parts.headers.remove(headers::PROXY_REQUEST);
+    pod.authorize(head);
+    // The sidecar must count a request that the activator has not, and this header tells the sidecar not to.
+    head.remove(Name::ProxyRequest);
+    if ctx.admission.in_flight.is_some() {
+        head.append(Name::ProxyRequest, b"activator");
     }
-    let offered_body = if attempt.nonce.is_some() { request.body.as_ref() } else { None };
-    let hold = hold_body(ctx, &mut parts, offered_body);
-    if ctx.revision.uses_passthrough() {
-        passthrough::mark(&mut parts, &ctx.revision.id);
+    // Kestrel, for one, refuses an HTTP/2 request whose scheme is not that of its connection.
+    head.is_https = revision.backend_tls.is_some();
+    if !session.telemetry.is_off() {
+        session.telemetry.begin_attempt(head, &pod.name, pod.address, clock::at(ctx.granted));
     }
-    ctx.session.telemetry.at_pod(&mut parts.headers, &pod.name, pod.address);
-    if !pod.condition.has_sidecar() {
-        // The activator does the sidecar's part: it restores the client's `Host`, and uses the app's protocol.
-        let protocol = app_protocol(ctx, additional);
-        target::to_app(&mut parts, pod.address);
-        translate(&mut parts, protocol);
-    } else if let Some(protocol) = ctx.session.matched.as_ref().and_then(Matched::protocol) {
-        translate(&mut parts, Some(protocol));
-    }
-    ctx.revision.set_tls(&mut parts.extensions, pod.address);
-    let repeat = request.repeat(ctx.session.activator.shared.config.compat);
-    let delivery = Delivery {
+    let shared = &session.activator.shared;
+    Delivery {
         attempts: ctx.attempts,
-        reuses_unproven: ctx.session.activator.shared.behavior.reuse_idle_connections,
-        has_login: ctx.session.downstream.has_login(),
-        is_strict: ctx.session.activator.shared.behavior.knative_responses,
+        reuses_unproven: shared.behavior.reuse_idle_connections,
+        has_login: session.downstream.has_login(),
+        is_strict: shared.behavior.knative_responses,
         // A refused connection to the main port is not retried here. The request is better off at another pod, or
         // back in the queue.
-        connect_retry: if additional.is_some() { ADDITIONAL_CONNECT_RETRY } else { Duration::ZERO },
-        is_to_app: !pod.condition.has_sidecar(),
+        connect_retry: if is_additional_port { ADDITIONAL_CONNECT_RETRY } else { Duration::ZERO },
+        is_to_app: !has_sidecar,
         interim: request.interim.clone(),
         hold,
         connected: ctx.cold_start.as_mut().map(|cold_start| cold_start.begin_attempt()),
-        ..Delivery::new(repeat)
-    };
-    let body = ctx.session.telemetry.reads(Body::rewound(request.body.as_ref()));
-    (Request::from_parts(parts, body), delivery)
+        tls: revision.tls_for(pod.address),
+        now: (!session.is_delayed && !is_additional_port).then_some(ctx.granted),
+        ..Delivery::new(request.repeat(shared.config.compat))
+    }
 }
 
 /// Decides whether the body waits for a `100 Continue`.
 ///
-/// `offered` is the body of a request that the sidecar may hand back. Such a body waits if it cannot be kept
-/// whole, so that a handback loses none of it.
-fn hold_body(ctx: &RequestContext, parts: &mut Parts, offered: Option<&ReplayBody>) -> Hold {
-    if ctx.session.activator.shared.behavior.forward_expect && parts.headers.contains_key(EXPECT) {
+/// The body of an offer waits if it cannot be kept whole, so that a handback loses none of it.
+#[inline]
+fn hold_body(ctx: &mut RequestContext, is_offer: bool) -> Hold {
+    let InboundRequest { head, body, .. } = &mut ctx.request;
+    if ctx.session.activator.shared.behavior.forward_expect && head.has(Name::Expect) {
         return hold_at_most(ctx, EXPECT_TIMEOUT);
     }
-    if offered.is_none_or(ReplayBody::keep_whole) {
+    if !is_offer || body.streamed().is_none_or(ReplayBody::keep_whole) {
         return Hold::No;
     }
     // HTTP/2 bodies of unknown length are mostly short gRPC calls, which are not worth a round trip.
-    let is_http2 = parts.version == Version::HTTP_2;
-    if is_http2 && !parts.headers.contains_key(CONTENT_LENGTH) {
+    let is_http2 = head.version == Version::HTTP_2;
+    if is_http2 && !head.has(Name::ContentLength) {
         return Hold::No;
     }
-    parts.headers.insert(EXPECT, HeaderValue::from_static("100-continue"));
+    head.set(Name::Expect, b"100-continue");
     if is_http2 { hold_at_most(ctx, HTTP2_CONTINUE_TIMEOUT) } else { Hold::UntilContinue }
 }
 
@@ -386,13 +406,23 @@ fn app_protocol(ctx: &RequestContext, additional: Option<&AdditionalTarget>) -> 
     if is_tls_ingress && !ctx.session.is_grpc { Some(Protocol::Http1) } else { None }
 }
 
-/// Converts the request to the HTTP version of `protocol`. Without a protocol, the request keeps its version.
-fn translate(parts: &mut Parts, protocol: Option<Protocol>) {
-    decline_http2(&mut parts.headers);
+/// Puts the request into the HTTP version that its route or its app needs. Otherwise it keeps the client's.
+#[inline]
+fn translate(ctx: &mut RequestContext, pod: &Pod, additional: Option<&AdditionalTarget>) {
+    let has_sidecar = pod.condition.has_sidecar();
+    let protocol = if has_sidecar {
+        ctx.session.matched.as_ref().and_then(Matched::protocol)
+    } else {
+        app_protocol(ctx, additional)
+    };
+    let head = &mut ctx.request.head;
+    if !has_sidecar || protocol.is_some() {
+        decline_http2(head);
+    }
     match protocol {
         // An upgrade exists only in HTTP/1, so such a request keeps its version.
-        Some(Protocol::H2c) if !parts.headers.contains_key(UPGRADE) => target::in_version(parts, Version::HTTP_2),
-        Some(Protocol::Http1) => target::in_version(parts, Version::HTTP_11),
+        Some(Protocol::H2c) if !head.has(Name::Upgrade) => head.translate(Version::HTTP_2),
+        Some(Protocol::Http1) => head.translate(Version::HTTP_11),
         _ => {}
     }
 }

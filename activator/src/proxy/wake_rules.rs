@@ -7,7 +7,7 @@ use http::header::{CONTENT_TYPE, RETRY_AFTER};
 use http::{HeaderValue, Method, Response, StatusCode};
 use http_proxy::body::Body;
 use http_proxy::message::reason_code::ReasonCode;
-use http_proxy::message::view::RequestHead;
+use http_proxy::message::request::RequestHead;
 use routes::StaticResponse;
 use std::time::Duration;
 
@@ -16,17 +16,13 @@ const PAUSED_RETRY: Duration = Duration::from_secs(30);
 
 /// Applies the wake rules, and notes whether the request may get the waiting page. `Err` is a static response, or the
 /// response of a paused service.
-pub(super) fn apply(
-    session: &mut Session,
-    revision: &Revision,
-    head: &impl RequestHead,
-) -> Result<(), Box<Response<Body>>> {
+pub(super) fn apply(session: &mut Session, revision: &Revision, head: &RequestHead) -> Result<(), Box<Response<Body>>> {
     let rules = revision.rules.load();
     if rules.as_ref().is_some_and(|rules| rules.affinity.is_some()) {
         session.has_affinity = true;
     }
     if let Some(rules) = rules.as_ref()
-        && matches!(*head.method(), Method::GET | Method::HEAD)
+        && matches!(head.method, Method::GET | Method::HEAD)
     {
         let (path, _) = head.path_and_query();
         if let Some(response) = rules.static_responses.iter().find(|response| response.path == path) {
@@ -52,8 +48,8 @@ pub(super) fn paused(session: &mut Session, revision: &Revision) -> Response<Bod
 }
 
 /// Returns whether a browser is loading a page. A script's request must not get an HTML page instead of its data.
-pub(super) fn is_navigation(head: &impl RequestHead) -> bool {
-    if head.method() != Method::GET {
+pub(super) fn is_navigation(head: &RequestHead) -> bool {
+    if head.method != Method::GET {
         return false;
     }
     let accepts_html = header_text(head, "accept").is_some_and(|types| types.contains("text/html"));
@@ -61,7 +57,7 @@ pub(super) fn is_navigation(head: &impl RequestHead) -> bool {
     accepts_html && header_text(head, "sec-fetch-mode").is_none_or(|mode| mode == "navigate")
 }
 
-fn header_text<'h>(head: &'h impl RequestHead, name: &str) -> Option<&'h str> {
+fn header_text<'h>(head: &'h RequestHead, name: &str) -> Option<&'h str> {
     str::from_utf8(head.header(name)?).ok()
 }
 

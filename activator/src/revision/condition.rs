@@ -1,6 +1,8 @@
 //! What the activator knows about a pod: which sidecar it has, and how many times in a row it has failed.
 
+use http_proxy::message::fields::Fields;
 use http_proxy::message::headers;
+use http_proxy::message::name::Name;
 use http_proxy::message::reason_code::ReasonCode;
 use policy::admission::eject::FailureKind;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -90,13 +92,14 @@ impl Condition {
     }
 
     /// Returns the failure that the sidecar reports in these response headers, or `None` for a response of the app.
-    pub(crate) fn reported_failure(&self, fields: &http::HeaderMap) -> Option<FailureKind> {
+    #[inline]
+    pub(crate) fn reported_failure(&self, fields: &Fields) -> Option<FailureKind> {
         if !self.has_zeroscale_sidecar() {
             return None;
         }
         // Zeroscale's sidecar strips this header from the app's responses, so the header can be trusted.
-        let reason = fields.get(headers::REASON)?;
-        match ReasonCode::from_name(reason.as_bytes())? {
+        let reason = fields.get(Name::Reason)?;
+        match ReasonCode::from_name(reason)? {
             ReasonCode::ResetBeforeAnswer => Some(FailureKind::Reset),
             ReasonCode::FirstByteTimeout | ReasonCode::TotalTimeout | ReasonCode::IdleTimeout => {
                 Some(FailureKind::Late)

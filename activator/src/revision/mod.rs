@@ -358,13 +358,11 @@ impl Revision {
         if is_direct { self.limiter.take_beyond_limit() } else { None }
     }
 
-    /// Makes a request use TLS if `address` has one of the pods' TLS ports.
-    pub(crate) fn set_tls(&self, request: &mut http::Extensions, address: SocketAddr) {
-        if let Some(tls) = self.tls.as_ref()
-            && internal_tls::PORTS.contains(&address.port())
-        {
-            request.insert(tls.clone());
-        }
+    /// Returns the settings for a connection to `address`, if that uses TLS.
+    #[inline]
+    pub(crate) fn tls_for(&self, address: SocketAddr) -> Option<Arc<UpstreamTls>> {
+        let internal = self.tls.as_ref().filter(|_| internal_tls::PORTS.contains(&address.port()));
+        self.backend_tls.as_ref().or(internal).cloned()
     }
 
     /// Returns the protocol that the app is declared to speak.

@@ -3,19 +3,17 @@
 //! The request names the private Service as its host, and a header tells the mesh to keep the pod address that the
 //! activator has connected to.
 
-use http::header::HeaderValue;
-use http::request::Parts;
-use http_proxy::message::headers::PASSTHROUGH;
-use http_proxy::message::target;
+use http_proxy::message::name::Name;
+use http_proxy::message::request::RequestHead;
 use model::revision::RevisionId;
 use policy::discovery::names::passthrough_host;
 
-/// Sets the host and the passthrough header of a request to one of this revision's pods.
-pub(crate) fn mark(parts: &mut Parts, revision: &RevisionId) {
-    let host = passthrough_host(&revision.name, &revision.namespace);
-    if let Ok(host) = HeaderValue::from_str(&host) {
-        target::to_host(parts, host);
+/// Sets the passthrough header of a request to one of this revision's pods. The host is replaced only if a sidecar
+/// restores it.
+pub(crate) fn mark(head: &mut RequestHead, revision: &RevisionId, has_sidecar: bool) {
+    if has_sidecar {
+        head.address(passthrough_host(&revision.name, &revision.namespace).as_bytes());
     }
     // A value that the client has sent stays beside this one, as in Knative.
-    parts.headers.append(PASSTHROUGH, HeaderValue::from_static("true"));
+    head.append(Name::Passthrough, b"true");
 }

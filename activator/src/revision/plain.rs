@@ -6,9 +6,6 @@
 use super::Revision;
 use super::condition::Condition;
 use super::pods::Pod;
-use http::Request;
-use http::uri::{Scheme, Uri};
-use http_proxy::body::Body;
 use http_proxy::net::tls::upstream::UpstreamTls;
 use model::moment::Moment;
 use model::revision::{NO_LIMIT, RevisionId, Timeouts};
@@ -48,20 +45,6 @@ pub(crate) fn create(
 /// Returns whether `upstream` connects to its endpoints as `spec` asks.
 pub(crate) fn speaks(upstream: &Revision, spec: &Upstream) -> bool {
     upstream.plain == Some(spec.protocol) && upstream.backend_tls.is_some() == spec.tls
-}
-
-/// Makes a request use an upstream's TLS.
-#[inline(never)]
-pub(crate) fn encrypt(request: &mut Request<Body>, tls: &Arc<UpstreamTls>) {
-    request.extensions_mut().insert(tls.clone());
-    // Kestrel, for one, refuses an HTTP/2 request whose scheme is not that of its connection.
-    if request.uri().scheme().is_some() {
-        let mut parts = request.uri().clone().into_parts();
-        parts.scheme = Some(Scheme::HTTPS);
-        if let Ok(uri) = Uri::from_parts(parts) {
-            *request.uri_mut() = uri;
-        }
-    }
 }
 
 /// Returns whether a request retries the same endpoint after a connect timeout, instead of ejecting the endpoint.

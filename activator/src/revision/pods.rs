@@ -7,9 +7,10 @@
 use crate::revision::condition::Condition;
 use crate::revision::retirement::Retirement;
 use crate::revision::sticky::Tag;
-use http::HeaderMap;
 use http_proxy::admission::limiter::{Acquisition, Limiter};
-use http_proxy::message::secret::{SECRET, Secret};
+use http_proxy::message::fields::Fields;
+use http_proxy::message::name::Name;
+use http_proxy::message::secret::Secret;
 use http_proxy::server::abandoned::Abandoned;
 use model::moment::Moment;
 use model::world::PodName;
@@ -104,9 +105,9 @@ impl Pod {
     }
 
     /// Adds the pod's secret to the headers of a request for its sidecar.
-    pub(crate) fn authorize(&self, fields: &mut HeaderMap) {
+    pub(crate) fn authorize(&self, fields: &mut Fields) {
         if let Some(secret) = &self.secret {
-            fields.insert(SECRET, secret.value().clone());
+            fields.set(Name::Secret, secret.value().as_bytes());
         }
     }
 }

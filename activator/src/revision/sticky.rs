@@ -2,7 +2,8 @@
 //!
 //! A tag is only ever compared with the tags of a service's own pods, so it needs no signature.
 
-use http_proxy::message::view::{HeaderValues, Headers, RequestHead};
+use http_proxy::message::fields::Fields;
+use http_proxy::message::request::RequestHead;
 use ring::digest::{Context, SHA256};
 use routes::rule::Sessions;
 use routes::service::Affinity;
@@ -75,7 +76,7 @@ pub(crate) struct Sticky {
 
 impl Sticky {
     #[inline(never)]
-    pub(crate) fn filter_response(&self, response: &mut (impl Headers + HeaderValues)) {
+    pub(crate) fn filter_response(&self, response: &mut Fields) {
         if let Some(pod) = self.served_by {
             self.carrier.issue(&self.presented, pod, response);
         }
@@ -105,7 +106,7 @@ impl Carrier {
     }
 
     /// Returns whether the request has a tag that `is_known` accepts.
-    pub(crate) fn has_tag(&self, head: &impl RequestHead, is_known: impl Fn(Tag) -> bool) -> bool {
+    pub(crate) fn has_tag(&self, head: &RequestHead, is_known: impl Fn(Tag) -> bool) -> bool {
         match self {
             Carrier::RouteCookie { name, .. } => {
                 Tag::parse_list(cookie(name, head).unwrap_or_default()).into_iter().any(is_known)
@@ -120,11 +121,11 @@ impl Carrier {
     }
 
     /// Takes the tag out of a request, so that the app sees only what it has issued.
-    pub(crate) fn take<H: HeaderValues>(&self, head: &mut H, is_https: impl FnOnce(&H) -> bool) -> Presented {
+    pub(crate) fn take(&self, head: &mut RequestHead, is_https: impl FnOnce(&RequestHead) -> bool) -> Presented {
         let mut presented = Presented::default();
         match self {
             Carrier::RouteCookie { name, .. } => {
-                let mut pairs = head.values_of("cookie").flat_map(|line| items(line, b';'));
+                let mut pairs = head.header_values("cookie").flat_map(|line| items(line, b';'));
                 let value = pairs.find_map(|pair| cookie_value(pair, name)).unwrap_or_default();
                 presented.listed = Tag::parse_list(value);
                 presented.tag = presented.listed.first().copied();
@@ -150,12 +151,12 @@ impl Carrier {
     }
 
     /// Gives the client the tag of the `pod` that has responded, if the response calls for that.
-    fn issue(&self, presented: &Presented, pod: Tag, response: &mut (impl Headers + HeaderValues)) {
+    fn issue(&self, presented: &Presented, pod: Tag, response: &mut Fields) {
         match self {
             Carrier::RouteCookie { name, attributes } => {
                 // To overwrite the app's own cookie would end its session.
                 let is_apps = presented.own_id.is_some()
-                    || response.values_of("set-cookie").any(|line| cookie_value(line, name).is_some());
+                    || response.header_values("set-cookie").any(|line| cookie_value(line, name).is_some());
                 // A public page gets the cookie too, or its scripts could come from another release.
                 if presented.tag != Some(pod) && !is_apps {
                     let attributes = attributes.iter().map(String::as_bytes);
@@ -167,7 +168,7 @@ impl Carrier {
                     );
                 }
             }
-            Carrier::RouteHeader(name) if response.values_of(name).next().is_none() => {
+            Carrier::RouteHeader(name) if response.header_values(name).next().is_none() => {
                 if presented.tag != Some(pod) && presented.own_id.is_none() {
                     response.append_header(name, &[ID_PREFIX, &pod.0, b"."].concat());
                 }
@@ -178,7 +179,7 @@ impl Carrier {
             }),
             Carrier::Cookie { ours, apps: Some(apps) } => {
                 // With the same attributes, our cookie goes wherever the app's goes, and ends with it.
-                let of_app = response.values_of("set-cookie").filter_map(|line| cookie_value(line, apps));
+                let of_app = response.header_values("set-cookie").filter_map(|line| cookie_value(line, apps));
                 let lines: Vec<_> = of_app
                     .map(|rest| set_cookie(ours, &pod.0, items(rest, b';').skip(1), presented.is_https))
                     .collect();
@@ -197,7 +198,7 @@ impl Carrier {
 }
 
 /// Returns the value of the first cookie with this name.
-pub(crate) fn cookie<'h>(name: &str, head: &'h impl RequestHead) -> Option<&'h [u8]> {
+pub(crate) fn cookie<'h>(name: &str, head: &'h RequestHead) -> Option<&'h [u8]> {
     head.header_values("cookie").flat_map(|line| items(line, b';')).find_map(|pair| cookie_value(pair, name))
 }
 
@@ -244,12 +245,12 @@ fn set_cookie<'a>(name: &str, value: &[u8], attributes: impl IntoIterator<Item =
 
 /// Returns whether the response invites a shared cache to store it. With a cookie, the cache would either not store
 /// it, or give one pod's tag to everyone.
-fn is_for_shared_caches(response: &impl HeaderValues) -> bool {
-    let verdict = |name| allows_sharing(response.values_of(name).flat_map(|line| items(line, b',')));
+fn is_for_shared_caches(response: &Fields) -> bool {
+    let verdict = |name| allows_sharing(response.header_values(name).flat_map(|line| items(line, b',')));
     if ["cdn-cache-control", "surrogate-control"].into_iter().any(|name| verdict(name) == Some(true)) {
         return true;
     }
-    let mut expiry = response.values_of("expires").filter_map(|date| str::from_utf8(date).ok());
+    let mut expiry = response.header_values("expires").filter_map(|date| str::from_utf8(date).ok());
     let is_fresh = |date| httpdate::parse_http_date(date).is_ok_and(|date| date > SystemTime::now());
     verdict("cache-control").unwrap_or_else(|| expiry.any(is_fresh))
 }
@@ -272,15 +273,15 @@ fn allows_sharing<'d>(directives: impl Iterator<Item = &'d [u8]>) -> Option<bool
 #[cfg(test)]
 mod tests {
     use super::*;
-    use http::HeaderMap;
 
     const POD: Tag = Tag(*b"0123456789abcdef");
 
     fn issued(carrier: &Carrier, presented: &Presented, lines: &str) -> Vec<String> {
         let fields = lines.lines().map(|line| line.split_once(": ").unwrap());
-        let mut response: HeaderMap =
-            fields.map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap())).collect();
+        let mut response = Fields::default();
+        fields.for_each(|(name, value)| response.append_header(name, value.as_bytes()));
         carrier.issue(presented, POD, &mut response);
+        let response = response.to_map();
         let values = response.values().map(|value| value.to_str().unwrap().replace("0123456789abcdef", "TAG"));
         values.filter(|value| value.contains("TAG")).collect()
     }

@@ -5,7 +5,7 @@
 
 use crate::metrics::{Metrics, PHASES};
 use crate::revision::Revision;
-use http::header::{HeaderMap, HeaderName, HeaderValue};
+use http_proxy::message::fields::Fields;
 use http_proxy::message::headers;
 use model::revision::RevisionId;
 use observe::RequestTelemetry;
@@ -15,8 +15,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::time::Instant;
-
-const SERVER_TIMING: HeaderName = HeaderName::from_static("server-timing");
 
 /// One wake-up. Each of its times is recorded only once.
 #[derive(Debug)]
@@ -137,7 +135,7 @@ impl ColdStart {
     /// traced gets a span for each phase.
     pub(crate) fn record_response(
         &self,
-        fields: &mut HeaderMap,
+        fields: &mut Fields,
         metrics: &Metrics,
         revision: &Revision,
         telemetry: &mut RequestTelemetry,
@@ -145,11 +143,9 @@ impl ColdStart {
         let phases = self.phases();
         let waited = self.granted.saturating_duration_since(self.arrived);
         let waited_millis = u64::try_from(waited.as_millis()).unwrap_or(u64::MAX);
-        fields.insert(headers::COLD_START, HeaderValue::from(waited_millis));
-        if let Ok(line) = HeaderValue::from_str(&server_timing(&phases)) {
-            // The header is appended, so that the app's own timings stay.
-            fields.append(SERVER_TIMING, line);
-        }
+        fields.set_header(headers::COLD_START.as_str(), waited_millis.to_string().as_bytes());
+        // The header is appended, so that the app's own timings stay.
+        fields.append_header("server-timing", server_timing(&phases).as_bytes());
         if telemetry.is_recorded() && !self.wake.is_traced.swap(true, Ordering::Relaxed) {
             let stages: [_; PHASES.len()] = std::array::from_fn(|index| (PHASES[index], phases[index]));
             telemetry.stages("wake", clock::at(self.wake.began), &stages);

@@ -4,12 +4,12 @@ use super::rules::LiveRule;
 use super::table::Contents;
 use super::{matching, path, variables};
 use http::HeaderValue;
-use http::header::{AUTHORIZATION, CACHE_CONTROL, EXPIRES};
+use http::header::{CACHE_CONTROL, EXPIRES};
 use http::uri::Scheme;
+use http_proxy::message::fields::{Field, Fields};
 use http_proxy::message::head::bare_host;
-use http_proxy::message::login;
+use http_proxy::message::request::RequestHead;
 use http_proxy::message::spelling::is_same_name;
-use http_proxy::message::view::{Headers, RequestHead};
 use http_proxy::server::refusal::Refusal;
 use model::world::Protocol;
 use routes::config::Port;
@@ -27,7 +27,7 @@ pub(crate) struct Matched {
 impl Matched {
     /// Chooses the backend that has the request's session, or else the next by weight.
     #[inline]
-    pub(super) fn new(rule: &Arc<LiveRule>, table: &Contents, head: &impl RequestHead) -> Matched {
+    pub(super) fn new(rule: &Arc<LiveRule>, table: &Contents, head: &RequestHead) -> Matched {
         let may_have_tag = table.has_sticky_service || rule.sticky.is_some();
         let with_session = if may_have_tag { rule.backend_with_session(table, head) } else { None };
         Matched { rule: rule.clone(), backend: with_session.or_else(|| rule.next_backend()).map(|index| index as u32) }
@@ -48,11 +48,7 @@ impl Matched {
     }
 
     /// Rewrites the request's path, host and headers. The rule matched the first `matched_length` bytes of the path.
-    pub(super) fn filter_request(
-        &self,
-        head: &mut impl RequestHead,
-        matched_length: usize,
-    ) -> Result<(), Box<Refusal>> {
+    pub(super) fn filter_request(&self, head: &mut RequestHead, matched_length: usize) -> Result<(), Box<Refusal>> {
         if !self.rule.has_filters {
             return Ok(());
         }
@@ -74,19 +70,13 @@ impl Matched {
         self.rule.has_filters && self.filters().any(|filters| removes_headers(&filters.request_headers))
     }
 
-    /// Returns whether a filter adds credentials that may log a connection in.
-    #[inline]
-    pub(crate) fn adds_login(&self) -> bool {
-        self.rule.has_filters && self.filters().any(|filters| adds_login(&filters.request_headers))
-    }
-
     /// Returns the HTTP version that the backend's sidecar must get, if the route sets one.
     pub(crate) fn protocol(&self) -> Option<Protocol> {
         self.backend()?.filters.protocol
     }
 
     /// Changes the response's headers as the filters say.
-    pub(crate) fn filter_response(&self, status: u16, headers: &mut impl Headers) {
+    pub(crate) fn filter_response(&self, status: u16, headers: &mut Fields) {
         if !self.rule.has_filters {
             return;
         }
@@ -100,7 +90,7 @@ impl Matched {
 
     /// Changes the headers of a response that a proxy has generated. An error never becomes cacheable.
     #[cold]
-    pub(crate) fn filter_own_response(&self, status: u16, headers: &mut impl Headers) {
+    pub(crate) fn filter_own_response(&self, status: u16, headers: &mut Fields) {
         let rule = self.rule.spec();
         let is_server_error = status >= 500;
         if !rule.adds_to_own_responses {
@@ -128,16 +118,13 @@ fn removes_headers(changes: &HeaderChanges) -> bool {
     !changes.remove.is_empty() || !changes.set.is_empty()
 }
 
-fn adds_login(changes: &HeaderChanges) -> bool {
-    let mut added = changes.set.iter().chain(&changes.add);
-    added.any(|(name, value)| *name == AUTHORIZATION && login::is_connection_bound(value.as_bytes().trim_ascii()))
-}
-
 /// Applies `changes` to `headers`. `is_same` compares two header names.
-fn change_headers(headers: &mut impl Headers, changes: &HeaderChanges, is_same: impl Fn(&[u8], &[u8]) -> bool) {
+fn change_headers(headers: &mut Fields, changes: &HeaderChanges, is_same: impl Fn(&[u8], &[u8]) -> bool) {
     if removes_headers(changes) {
         let removed_names = changes.remove.iter().chain(changes.set.iter().map(|(name, _)| name));
-        headers.remove_headers(|name| removed_names.clone().any(|removed| is_same(name, removed.as_ref())));
+        headers.remove_if(|Field { spelled: name, .. }| {
+            removed_names.clone().any(|removed| is_same(name, removed.as_ref()))
+        });
     }
     for (name, value) in changes.set.iter().chain(&changes.add) {
         headers.append_header(name.as_str(), value.as_bytes().trim_ascii());
@@ -147,7 +134,7 @@ fn change_headers(headers: &mut impl Headers, changes: &HeaderChanges, is_same: 
 /// Builds the `Location` header of a redirect. Returns `None` if neither the rule nor the request has a host.
 pub(super) fn location(
     redirect: &Redirect,
-    head: &impl RequestHead,
+    head: &RequestHead,
     matched_length: usize,
     port: &Port,
 ) -> Option<HeaderValue> {

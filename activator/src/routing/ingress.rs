@@ -17,7 +17,7 @@ use crate::guards::{LiveGuards, Registry};
 use http::StatusCode;
 use http_proxy::message::head::bare_host;
 use http_proxy::message::reason_code::ReasonCode;
-use http_proxy::message::view::RequestHead;
+use http_proxy::message::request::RequestHead;
 use http_proxy::server::refusal::Refusal;
 use routes::Host;
 use routes::config::{Listener, Port};
@@ -84,7 +84,7 @@ impl PortTable {
     /// the `table`, even a path that nothing reads is normalized.
     pub(crate) fn find(
         &self,
-        head: &mut impl RequestHead,
+        head: &mut RequestHead,
         server_name: Option<&str>,
         table: Option<&Contents>,
     ) -> Result<Found<'_>, Box<Refusal>> {
@@ -130,7 +130,7 @@ impl PortTable {
     }
 
     /// Returns whether this port could serve the request over TLS, with the same `guards`.
-    pub(crate) fn can_serve_over_tls(&self, head: &mut impl RequestHead, guards: &LiveGuards) -> bool {
+    pub(crate) fn can_serve_over_tls(&self, head: &mut RequestHead, guards: &LiveGuards) -> bool {
         if !self.spec.tls || self.certificate(&bare_host(head.host())).is_none() {
             return false;
         }
@@ -142,7 +142,7 @@ impl PortTable {
     ///
     /// A default backend, or a rule of a less specific host pattern than that of `guarded`, does not count. Such a
     /// fallback may respond 200 to anything, which would let every client in.
-    pub(crate) fn find_for_auth(&self, head: &mut impl RequestHead, guarded: &LiveRule) -> Option<Found<'_>> {
+    pub(crate) fn find_for_auth(&self, head: &mut RequestHead, guarded: &LiveRule) -> Option<Found<'_>> {
         let (rule, matched_length) = self.find(head, None, None).ok()?;
         if rule.spec().is_default {
             return None;
@@ -160,7 +160,7 @@ impl PortTable {
 
     /// Finds the next rule that is not only for clients on this machine. [`PortTable::find`] must have checked and
     /// normalized the request.
-    pub(crate) fn find_public(&self, head: &impl RequestHead) -> Result<Found<'_>, Box<Refusal>> {
+    pub(crate) fn find_public(&self, head: &RequestHead) -> Result<Found<'_>, Box<Refusal>> {
         let host = &*lookup_name(head.host());
         let listener = self.listeners.covering(host).next().ok_or_else(no_route)?;
         let (path, _) = head.path_and_query();
@@ -172,7 +172,7 @@ impl PortTable {
     /// requests that another port has passed on. `host`, if given, is matched in place of the request's host.
     pub(super) fn find_without_sni(
         &self,
-        head: &mut impl RequestHead,
+        head: &mut RequestHead,
         host: Option<&str>,
         table: Option<&Contents>,
     ) -> Result<Option<Found<'_>>, Box<Refusal>> {
@@ -226,7 +226,8 @@ mod tests {
         let spec = Arc::new(Port { listeners: vec![listener], ..Port::default() });
         let port = PortTable::new(&spec, &PortTable::default(), &mut Registry::default());
         for (host, is_routed) in [("a.test", true), ("A.Test.", true), ("a.test.:80", true), ("b.test.", false)] {
-            let (mut head, ()) = http::Request::get("/").header("host", host).body(()).unwrap().into_parts();
+            let mut head =
+                RequestHead::from(&http::Request::get("/").header("host", host).body(()).unwrap().into_parts().0);
             assert_eq!(port.find(&mut head, None, None).is_ok(), is_routed, "{host}");
             assert_eq!(port.find_public(&head).is_ok(), is_routed, "{host}");
             assert_eq!(matches!(port.find_without_sni(&mut head, None, None), Ok(Some(_))), is_routed, "{host}");

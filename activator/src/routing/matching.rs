@@ -10,7 +10,7 @@ use super::rules::{LiveRule, RuleIndex};
 use super::table::Contents;
 use http::StatusCode;
 use http_proxy::message::reason_code::ReasonCode;
-use http_proxy::message::view::RequestHead;
+use http_proxy::message::request::RequestHead;
 use http_proxy::server::refusal::Refusal;
 use std::sync::Arc;
 
@@ -25,7 +25,7 @@ pub(crate) type Found<'t> = (&'t Arc<LiveRule>, usize);
 pub(super) fn find<'t>(
     listener: &'t HostMap<RuleIndex>,
     host: &str,
-    head: &impl RequestHead,
+    head: &RequestHead,
     key: &str,
 ) -> Option<Found<'t>> {
     listener.covering(host).find_map(|rules| rules.find(head, key))
@@ -36,7 +36,7 @@ pub(super) fn find<'t>(
 pub(super) fn normalize_and_find<'t>(
     listener: &'t HostMap<RuleIndex>,
     host: &str,
-    head: &mut impl RequestHead,
+    head: &mut RequestHead,
     table: Option<&Contents>,
 ) -> Result<Option<Found<'t>>, Box<Refusal>> {
     listener.covering(host).for_each(|rules| rules.remove_other_spellings(head));
@@ -79,7 +79,7 @@ fn ambiguous(text: &'static str) -> Box<Refusal> {
 }
 
 /// Replaces the request's target. Refuses the request if the new target is too long to be matched or logged.
-pub(super) fn set_target(head: &mut impl RequestHead, target: &str) -> Result<(), Box<Refusal>> {
+pub(super) fn set_target(head: &mut RequestHead, target: &str) -> Result<(), Box<Refusal>> {
     if target.len() > TARGET_BYTES_MAX {
         let refusal =
             Refusal::because(ReasonCode::Malformed, "the target is too long once it is normalized or rewritten");

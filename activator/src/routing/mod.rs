@@ -20,7 +20,7 @@ use filters::Matched;
 use http::{HeaderValue, StatusCode};
 use http_proxy::message::head::{bare_host, without_port};
 use http_proxy::message::reason_code::ReasonCode;
-use http_proxy::message::view::RequestHead;
+use http_proxy::message::request::RequestHead;
 use http_proxy::server::refusal::Refusal;
 use ingress::PortTable;
 pub(crate) use matching::Found;
@@ -41,7 +41,7 @@ pub(crate) enum Destination {
 pub(crate) fn by_rule(
     table: &Contents,
     port: &PortTable,
-    head: &mut impl RequestHead,
+    head: &mut RequestHead,
     (rule, matched_length): Found<'_>,
 ) -> Result<(Matched, Option<Destination>), Box<Refusal>> {
     let matched = Matched::new(rule, table, head);
@@ -70,7 +70,7 @@ fn pass_on(
     table: &Contents,
     port_number: u16,
     host: Option<&str>,
-    head: &mut impl RequestHead,
+    head: &mut RequestHead,
 ) -> Result<(Matched, Option<Destination>), Box<Refusal>> {
     let found = match table.ports.get(&port_number) {
         Some(port) => port.find_without_sni(head, host, Some(table))?,
@@ -86,7 +86,7 @@ fn pass_on(
 }
 
 /// Returns the hash, for Knative's probes, of the route that the request matches on this ingress port.
-pub(crate) fn probe_hash(port: &PortTable, head: &mut impl RequestHead) -> Option<HeaderValue> {
+pub(crate) fn probe_hash(port: &PortTable, head: &mut RequestHead) -> Option<HeaderValue> {
     let Ok(Some((rule, _))) = port.find_without_sni(head, None, None) else { return None };
     rule.route.probe_hash.clone()
 }
@@ -105,7 +105,7 @@ pub(crate) fn no_backend(rule: &Rule) -> Box<Refusal> {
 }
 
 /// Finds the revision for a request on a shared listener: by the name that Knative's ingress gives, or else by host.
-pub(crate) fn by_name_or_host(shared: &Scope, head: &impl RequestHead) -> Result<Arc<Revision>, Box<Refusal>> {
+pub(crate) fn by_name_or_host(shared: &Scope, head: &RequestHead) -> Result<Arc<Revision>, Box<Refusal>> {
     let revisions = &shared.table.load().revisions;
     let host = head.host();
     // Outside a cluster there is no Knative ingress, so only the host counts.
@@ -150,7 +150,7 @@ mod tests {
 
     fn of(lines: &[(&str, &str)]) -> String {
         let request = lines.iter().fold(Request::get("/x"), |request, (name, value)| request.header(*name, *value));
-        let head = request.body(()).unwrap().into_parts().0;
+        let head = http_proxy::message::request::RequestHead::from(&request.body(()).unwrap().into_parts().0);
         <[_; 2]>::from(namespace_and_name(head.revision(), head.host(), "cluster.local")).join("/")
     }
 

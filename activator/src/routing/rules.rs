@@ -14,8 +14,9 @@ use crate::guards::{LiveGuards, Registry};
 use crate::revision::sticky::Carrier;
 use http::Method;
 use http::header::{HOST, HeaderName, HeaderValue};
+use http_proxy::message::fields::Field;
+use http_proxy::message::request::RequestHead;
 use http_proxy::message::spelling::is_same_name;
-use http_proxy::message::view::RequestHead;
 use routes::pattern::{Pattern, Subject};
 use routes::rule::{Match, Route, Rule};
 use routes::{Filters, PathMatch};
@@ -94,7 +95,7 @@ impl LiveRule {
     /// Returns the index of the backend in a split that has the pod of the request's tag. A backend without weight gets
     /// no request, so that a rollback takes effect.
     #[inline(never)]
-    pub(super) fn backend_with_session(&self, table: &Contents, head: &impl RequestHead) -> Option<usize> {
+    pub(super) fn backend_with_session(&self, table: &Contents, head: &RequestHead) -> Option<usize> {
         let backends @ [_, _, ..] = &self.spec().backends[..] else { return None };
         backends.iter().position(|backend| {
             let Some(revision) = table.resolve(&backend.target) else { return false };
@@ -155,9 +156,9 @@ impl RuleIndex {
 
     /// Removes a header such as `X_Beta` if a rule matches on `X-Beta`. The app would otherwise see a value that the
     /// rule did not see.
-    pub(super) fn remove_other_spellings(&self, head: &mut impl RequestHead) {
+    pub(super) fn remove_other_spellings(&self, head: &mut RequestHead) {
         if self.has_ambiguous_headers() {
-            head.remove_headers(|sent_name| self.is_other_spelling(sent_name));
+            head.remove_if(|Field { spelled: sent_name, .. }| self.is_other_spelling(sent_name));
         }
     }
 
@@ -171,7 +172,7 @@ impl RuleIndex {
 
     /// Returns the best rule for a [`path::key`], and how many bytes of the key it matched. That length is 0 for a
     /// regular expression.
-    pub(super) fn find(&self, head: &impl RequestHead, key: &str) -> Option<(&Arc<LiveRule>, usize)> {
+    pub(super) fn find(&self, head: &RequestHead, key: &str) -> Option<(&Arc<LiveRule>, usize)> {
         let literal = self.find_literal(head, key);
         if !self.patterns.is_empty()
             && let Some(entry) = self.find_pattern(head, key, literal.map(|(entry, _)| entry))
@@ -183,7 +184,7 @@ impl RuleIndex {
 
     /// Returns the best matching entry with a regular expression, if it outranks `literal`.
     #[inline(never)]
-    fn find_pattern(&self, head: &impl RequestHead, key: &str, literal: Option<&Entry>) -> Option<&Entry> {
+    fn find_pattern(&self, head: &RequestHead, key: &str, literal: Option<&Entry>) -> Option<&Entry> {
         let literal_rank = literal.map(Entry::rank);
         for entry in &self.patterns {
             if literal_rank.as_ref().is_some_and(|literal_rank| entry.rank() <= *literal_rank) {
@@ -200,7 +201,7 @@ impl RuleIndex {
     }
 
     /// Returns the best matching entry with a literal path, and the length of that path.
-    fn find_literal(&self, head: &impl RequestHead, key: &str) -> Option<(&Entry, usize)> {
+    fn find_literal(&self, head: &RequestHead, key: &str) -> Option<(&Entry, usize)> {
         let mut remaining = &self.literals[..];
         let mut length = key.len();
         loop {
@@ -309,10 +310,10 @@ impl Entry {
 
     /// Returns whether the request meets the conditions. `tail` is what follows the entry's prefix in the path.
     #[inline]
-    fn matches(&self, head: &impl RequestHead, tail: &[u8]) -> bool {
+    fn matches(&self, head: &RequestHead, tail: &[u8]) -> bool {
         let Some(conditions) = self.conditions() else { return true };
         if let Some(method) = &conditions.method
-            && method != head.method()
+            && method != &head.method
             && !self.is_preflight_for(method, head)
         {
             return false;
@@ -323,8 +324,8 @@ impl Entry {
     /// Returns whether the request is a CORS preflight that asks for `method`. A rule for that method must get such a
     /// request too, so that its CORS guard can respond.
     #[cold]
-    fn is_preflight_for(&self, method: &Method, head: &impl RequestHead) -> bool {
-        head.method() == Method::OPTIONS
+    fn is_preflight_for(&self, method: &Method, head: &RequestHead) -> bool {
+        head.method == Method::OPTIONS
             && self.rule.spec().guards.as_ref().is_some_and(|guards| guards.cors.is_some())
             && head.header("origin").is_some()
             && head.header("access-control-request-method") == Some(method.as_str().as_bytes())
@@ -338,7 +339,7 @@ fn prefix_order(prefix: &[u8]) -> (Reverse<usize>, &[u8]) {
 
 /// Checks the conditions on the path's end, the headers and the query. `tail` is what follows the match's prefix in
 /// the path.
-fn matches_except_method(conditions: &Match, head: &impl RequestHead, tail: &[u8]) -> bool {
+fn matches_except_method(conditions: &Match, head: &RequestHead, tail: &[u8]) -> bool {
     let path_matches = match conditions.path {
         PathMatch::Exact(_) => tail.is_empty(),
         PathMatch::Prefix(_) => matches!(tail, [] | [b'/', ..]),
@@ -351,7 +352,7 @@ fn matches_except_method(conditions: &Match, head: &impl RequestHead, tail: &[u8
 }
 
 #[inline]
-fn has_header(head: &impl RequestHead, name: &HeaderName, value: &HeaderValue) -> bool {
+fn has_header(head: &RequestHead, name: &HeaderName, value: &HeaderValue) -> bool {
     if name == HOST {
         return value == head.host();
     }
@@ -359,7 +360,7 @@ fn has_header(head: &impl RequestHead, name: &HeaderName, value: &HeaderValue) -
 }
 
 #[inline]
-fn matches_pattern(head: &impl RequestHead, subject: &Subject, pattern: &Pattern) -> bool {
+fn matches_pattern(head: &RequestHead, subject: &Subject, pattern: &Pattern) -> bool {
     match subject {
         // `RuleIndex::find_pattern` has matched the path already, because it has the path's key.
         Subject::Path => true,
@@ -370,7 +371,7 @@ fn matches_pattern(head: &impl RequestHead, subject: &Subject, pattern: &Pattern
 }
 
 /// Returns the first value of a query parameter.
-fn query_parameter<'h>(head: &'h impl RequestHead, name: &str) -> Option<Cow<'h, str>> {
+fn query_parameter<'h>(head: &'h RequestHead, name: &str) -> Option<Cow<'h, str>> {
     let (_, query) = head.path_and_query();
     let without_question_mark = query.get(1..).unwrap_or("");
     let mut parameters = form_urlencoded::parse(without_question_mark.as_bytes());
@@ -421,7 +422,7 @@ mod tests {
             let ranked =
                 (0..30).filter_map(|index| Some((rank(&route.rules[index].matches[0], &path)?, Reverse(index))));
             let found = RuleIndex::new(&LiveRule::all_of(&route, &mut Registry::default()))
-                .find(&head, &path)
+                .find(&RequestHead::from(&head), &path)
                 .map(|(rule, _)| rule.index);
             assert_eq!(found, ranked.max().map(|(_, Reverse(index))| index), "{path} in {route:?}");
             matched += usize::from(found.is_some());

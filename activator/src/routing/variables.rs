@@ -2,8 +2,9 @@
 
 use super::{Destination, matching, path};
 use http_proxy::message::head::without_port;
+use http_proxy::message::name::Name;
 use http_proxy::message::reason_code::ReasonCode;
-use http_proxy::message::view::RequestHead;
+use http_proxy::message::request::RequestHead;
 use http_proxy::server::refusal::Refusal;
 use routes::rule::Rewrite;
 use routes::template::{Template, Variable};
@@ -11,18 +12,18 @@ use std::borrow::Cow;
 
 /// Returns whether the client used TLS, either to this activator or to a trusted proxy. This reads
 /// `X-Forwarded-Proto`, which the ingress sets before it routes the request.
-pub(crate) fn is_https(head: &impl RequestHead) -> bool {
-    let Some(schemes) = head.header("x-forwarded-proto") else { return false };
+pub(crate) fn is_https(head: &RequestHead) -> bool {
+    let Some(schemes) = head.get(Name::XForwardedProto) else { return false };
     let client_scheme = schemes.split(|byte| *byte == b',').next().unwrap_or_default().trim_ascii();
     client_scheme.eq_ignore_ascii_case(b"https") || client_scheme.eq_ignore_ascii_case(b"wss")
 }
 
 /// Fills in `template` with the values of the request.
-pub(crate) fn expand(template: &Template, head: &impl RequestHead) -> String {
+pub(crate) fn expand(template: &Template, head: &RequestHead) -> String {
     template.expand(|variable| value(variable, head).into())
 }
 
-fn value(variable: Variable, head: &impl RequestHead) -> &str {
+fn value(variable: Variable, head: &RequestHead) -> &str {
     let (path, query) = head.path_and_query();
     match variable {
         Variable::Scheme if is_https(head) => "https",
@@ -33,14 +34,14 @@ fn value(variable: Variable, head: &impl RequestHead) -> &str {
         Variable::Path => path,
         Variable::Query => query.get(1..).unwrap_or(""),
         Variable::QueryMark => query.get(..1).unwrap_or(""),
-        Variable::Method => head.method().as_str(),
+        Variable::Method => head.method.as_str(),
         // Only a rewrite has capture groups, and `rewrite` fills them in itself.
         Variable::Group(_) => "",
     }
 }
 
 /// Applies a rewrite. Returns the redirect if the rewrite is one, and otherwise replaces the request's target.
-pub(super) fn rewrite(rewrite: &Rewrite, head: &mut impl RequestHead) -> Result<Option<Destination>, Box<Refusal>> {
+pub(super) fn rewrite(rewrite: &Rewrite, head: &mut RequestHead) -> Result<Option<Destination>, Box<Refusal>> {
     let mut target = expand_target(rewrite, head);
     if let Some(status) = rewrite.redirect {
         let location = target.try_into().map_err(|_| malformed("the redirect's location is not a header value"))?;
@@ -59,7 +60,7 @@ pub(super) fn rewrite(rewrite: &Rewrite, head: &mut impl RequestHead) -> Result<
 }
 
 /// Fills in a rewrite's target and appends the request's query, unless the target ends in `?`.
-fn expand_target(rewrite: &Rewrite, head: &impl RequestHead) -> String {
+fn expand_target(rewrite: &Rewrite, head: &RequestHead) -> String {
     let (request_path, _) = head.path_and_query();
     let key = path::key(request_path);
     let captures = rewrite.pattern.as_ref().and_then(|pattern| pattern.captures(key.as_bytes()));

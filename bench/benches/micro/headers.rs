@@ -1,8 +1,10 @@
 //! Headers on their way through the sidecar.
 
 use criterion::{BatchSize, Criterion};
-use http::header::{HeaderMap, HeaderName, HeaderValue};
+use http::Method;
+use http_proxy::message::forwarded::RepeatedHost;
 use http_proxy::message::headers;
+use http_proxy::message::request::RequestHead;
 use http_proxy::message::trust::Trust;
 use model::compat::Compat;
 use std::hint::black_box;
@@ -37,15 +39,15 @@ pub(crate) fn run(criterion: &mut Criterion) {
     let (request, answer) = (fields(&REQUEST), fields(&ANSWER));
     let trust = Trust::everybody();
     group.bench_function("to the app, 12", |bencher| {
-        let there = |mut fields: HeaderMap| {
-            let marks = headers::receive(&mut fields, black_box(PEER), &trust);
-            headers::to_app(&mut fields, marks, black_box(PEER), Compat::Better);
+        let there = |mut fields: RequestHead| {
+            headers::receive(&mut fields, black_box(PEER), &trust);
+            headers::to_app(&mut fields, Compat::Better, RepeatedHost::Kept);
             fields
         };
         bencher.iter_batched(|| request.clone(), there, BatchSize::SmallInput);
     });
     group.bench_function("to the client, 5", |bencher| {
-        let back = |mut fields: HeaderMap| {
+        let back = |mut fields: RequestHead| {
             headers::to_client(&mut fields, true, false);
             fields
         };
@@ -54,7 +56,8 @@ pub(crate) fn run(criterion: &mut Criterion) {
     group.finish();
 }
 
-fn fields(all: &[(&'static str, &'static str)]) -> HeaderMap {
-    let field = |&(name, value)| (HeaderName::from_static(name), HeaderValue::from_static(value));
-    all.iter().map(field).collect()
+fn fields(all: &[(&str, &str)]) -> RequestHead {
+    let mut head = RequestHead::new(Method::GET, "/");
+    all.iter().for_each(|(name, value)| head.append_header(name, value.as_bytes()));
+    head
 }

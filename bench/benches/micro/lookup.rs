@@ -3,8 +3,6 @@
 
 use activator::{Activator, Config, Links, Sockets};
 use criterion::Criterion;
-use http::{HeaderValue, Request, header};
-use http_proxy::message::head::Head;
 use http_proxy::message::trust::Trust;
 use http_proxy::server::worker::{Worker, Workers};
 use model::moment::Moment;
@@ -25,13 +23,13 @@ pub(crate) fn run(criterion: &mut Criterion) {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
         let shutdown = Shutdown::new();
         let activator = runtime.block_on(with(count, &shutdown));
-        let heads: Vec<Head> = (0..count).map(|number| head(&host(number))).collect();
+        let hosts: Vec<String> = (0..count).map(host).collect();
         // Far apart in memory, as requests of many clients are.
         let mut number = 0;
         group.bench_function(format!("of {count}"), |bencher| {
             bencher.iter(|| {
-                number = (number + 7919) % heads.len();
-                assert!(black_box(activator.revision_of(&heads[number])).is_some());
+                number = (number + 7919) % hosts.len();
+                assert!(black_box(activator.revision_for_host(&hosts[number])).is_some());
             });
         });
         shutdown.stop();
@@ -60,33 +58,4 @@ async fn with(count: usize, shutdown: &Shutdown) -> Activator {
 
 fn host(number: usize) -> String {
     format!("service-{number:05}.default.example.com")
-}
-
-fn head(host: &str) -> Head {
-    let value = HeaderValue::from_str(host).expect("a plain name");
-    let request = Request::builder().header(header::HOST, value).body(()).expect("a request");
-    Head::read(&request.into_parts().0)
-}
-
-fn snapshot(count: usize) -> Snapshot {
-    let spec = Arc::new(super::decision::spec());
-    let view = RevisionView {
-        spec,
-        pods: Vec::new(),
-        path: Path::Activator,
-        path_since: Moment::from_unix_millis(0),
-        trouble: None,
-        without_room: 0,
-        network: Network::default(),
-    };
-    let view = Arc::new(view);
-    let id = |number| RevisionId::new("default", format!("service-{number:05}-00001"));
-    Snapshot {
-        version: 1,
-        revisions: (0..count).map(|number| (id(number), view.clone())).collect(),
-        routes: Routes {
-            hosts: (0..count).map(|number| (Arc::from(host(number)), id(number))).collect(),
-            fallback: None,
-        },
-    }
 }

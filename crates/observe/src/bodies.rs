@@ -4,6 +4,7 @@ use super::request::{End, Outcome, RequestTelemetry};
 use http::{HeaderMap, Response};
 use http_proxy::body::Body;
 use http_proxy::body::meter::{Ended, Meter};
+use http_proxy::message::grpc_status;
 use hyper::body::Body as _;
 use model::moment::Moment;
 use runtime::clock;
@@ -13,8 +14,10 @@ use tokio::time::Instant;
 
 impl RequestTelemetry {
     /// Counts the request's body as it is read.
+    #[inline]
     pub fn reads(&mut self, body: Body) -> Body {
-        if self.is_off() || body.is_end_stream() {
+        if let Some(bytes) = body.arrived_bytes() {
+            self.note_arrived(bytes);
             return body;
         }
         match self.reader() {
@@ -38,7 +41,7 @@ impl RequestTelemetry {
             return response;
         }
         // A gRPC call that fails before its first message has its status in the headers.
-        self.record_grpc_status(response.headers());
+        self.note_grpc_status(grpc_status::code(response.headers()));
         let meter = self.meter(response.status().as_u16(), |_| {});
         response.map(|body| body.metered(Box::new(meter)))
     }
@@ -89,7 +92,7 @@ impl<L: FnOnce(Moment) + Send> Meter for Written<L> {
     }
 
     fn trailers(&mut self, fields: &HeaderMap) {
-        self.telemetry.record_grpc_status(fields);
+        self.telemetry.note_grpc_status(grpc_status::code(fields));
     }
 
     fn ended(&mut self, how: Ended, at: Instant) {

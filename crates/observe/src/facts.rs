@@ -1,18 +1,15 @@
 //! The view of a request that telemetry takes before its head is rewritten.
 
-use http::header::{self, AsHeaderName, HeaderMap, HeaderName, HeaderValue};
-use http::request;
-use http_proxy::message::flags::HeaderFlags;
-use http_proxy::message::headers::{KUBELET_PROBE, NETWORK_PROBE};
+use http::{Version, header, request};
+use http_proxy::message::name::{Name, Names};
+use http_proxy::message::request::RequestHead;
+use http_proxy::message::{fields, head};
 use model::compat::Compat;
 use std::borrow::Cow;
 use std::net::SocketAddr;
 
-const KUBELET_AGENT: &[u8] = b"kube-probe/";
-const TAG: &str = "knative-serving-tag";
 /// The tag of requests that name no route.
 pub(super) const NO_ROUTE: &str = "kn:disabled";
-const DEFAULT_ROUTE: &str = "knative-serving-default-route";
 
 /// A request as received.
 #[derive(Clone, Copy)]
@@ -31,43 +28,11 @@ pub struct RequestFacts<'a> {
 }
 
 impl<'a> RequestFacts<'a> {
-    /// True for probes, which metrics, traces and by default the request log leave out.
-    ///
-    /// As in Knative, any `K-Network-Probe` counts, even if the request is forwarded.
-    /// `K-Kubelet-Probe` counts only in strict mode.
-    pub(super) fn is_any_probe(&self, flags: HeaderFlags, compat: Compat) -> bool {
-        let fields = &self.parts.headers;
-        let may_be = flags.have(HeaderFlags::PROBE) || (self.by_agent && flags.have(HeaderFlags::AGENT));
-        if !may_be {
-            return false;
-        }
-        let marked = flags.have(HeaderFlags::PROBE);
-        let filled = |name: HeaderName| marked && fields.get(name).is_some_and(|value| !value.is_empty());
-        let agent = fields.get(header::USER_AGENT).map_or(&b""[..], HeaderValue::as_bytes);
-        let hidden = compat == Compat::Strict && filled(KUBELET_PROBE);
-        hidden || (self.by_agent && agent.starts_with(KUBELET_AGENT)) || filled(NETWORK_PROBE)
-    }
-
     /// The host that the client named, with its port if it named one.
     pub fn host(&self) -> &'a str {
         let authority = self.parts.uri.authority().map(http::uri::Authority::as_str);
-        let field = || text(&self.parts.headers, header::HOST);
+        let field = || self.parts.headers.get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or("");
         authority.unwrap_or_else(field)
-    }
-
-    /// The route tag label, which distinguishes traffic to tagged routes.
-    pub(super) fn route_tag(&self, flags: HeaderFlags) -> &'a str {
-        let fields = &self.parts.headers;
-        if !flags.have(HeaderFlags::ROUTE) {
-            return NO_ROUTE;
-        }
-        let default = fields.get(DEFAULT_ROUTE).map_or(&b""[..], HeaderValue::as_bytes);
-        match (text(fields, TAG), default) {
-            ("", b"") => NO_ROUTE,
-            ("", _) => "kn:default",
-            (_, b"true") => "kn:undefined",
-            (tag, _) => tag,
-        }
     }
 
     /// The target from the request line, or HTTP/2's `:path`.
@@ -78,31 +43,97 @@ impl<'a> RequestFacts<'a> {
         let uri = &self.parts.uri;
         match uri.path_and_query() {
             None => Cow::Borrowed(self.host()),
-            Some(_) if uri.scheme().is_some() && self.parts.version < http::Version::HTTP_2 => {
-                Cow::Owned(uri.to_string())
-            }
+            Some(_) if uri.scheme().is_some() && self.parts.version < Version::HTTP_2 => Cow::Owned(uri.to_string()),
             Some(path) => Cow::Borrowed(path.as_str()),
         }
     }
 
     /// The protocol as `HTTP/1.1`.
     pub fn protocol(&self) -> &'static str {
-        match self.parts.version {
-            http::Version::HTTP_10 => "HTTP/1.0",
-            http::Version::HTTP_2 => "HTTP/2.0",
-            _ => "HTTP/1.1",
-        }
+        protocol(self.parts.version)
     }
 
     /// The peer's address, with IPv4-mapped addresses converted to IPv4.
     pub fn peer(&self) -> SocketAddr {
-        SocketAddr::new(self.peer.ip().to_canonical(), self.peer.port())
+        canonical(self.peer)
+    }
+
+    /// Lends the same request as an [`Arrival`].
+    pub(crate) fn convert<R>(&self, read: impl FnOnce(&Arrival<'_>) -> R) -> R {
+        let RequestFacts { parts, peer, by_agent, tls, body_length, .. } = *self;
+        let mut head = RequestHead::from(parts);
+        head.address(self.host().as_bytes());
+        head.set_wire_target(self.target().as_bytes());
+        read(&Arrival { head: &head, peer, by_agent, tls, body_length })
     }
 }
 
-/// A header's first value; empty without one, or when it is not text.
-pub(crate) fn text(fields: &HeaderMap, name: impl AsHeaderName) -> &str {
-    fields.get(name).and_then(|value| value.to_str().ok()).unwrap_or("")
+/// [`RequestFacts`] as the proxies have them.
+#[doc(hidden)]
+#[derive(Clone, Copy)]
+pub struct Arrival<'a> {
+    pub head: &'a RequestHead,
+    pub peer: SocketAddr,
+    pub by_agent: bool,
+    pub tls: bool,
+    pub body_length: Option<u64>,
+}
+
+impl<'a> Arrival<'a> {
+    /// True for probes, which metrics, traces and by default the request log leave out.
+    ///
+    /// As in Knative, any `K-Network-Probe` counts, even if the request is forwarded.
+    /// `K-Kubelet-Probe` counts only in strict mode.
+    #[inline]
+    pub(super) fn is_any_probe(&self, compat: Compat) -> bool {
+        let is_filled = |name| self.head.get(name).is_some_and(|value| !value.is_empty());
+        let is_hidden = compat == Compat::Strict && is_filled(Name::KubeletProbe);
+        is_hidden || (self.by_agent && head::has_kubelet_agent(self.head)) || is_filled(Name::NetworkProbe)
+    }
+
+    /// The route tag label, which distinguishes traffic to tagged routes.
+    #[inline]
+    pub(super) fn route_tag(&self) -> &'a str {
+        if !self.head.has(Names::of(&[Name::RouteTag, Name::DefaultRoute])) {
+            return NO_ROUTE;
+        }
+        match (self.text(Name::RouteTag.as_str()), self.head.get(Name::DefaultRoute).unwrap_or_default()) {
+            ("", b"") => NO_ROUTE,
+            ("", _) => "kn:default",
+            (_, b"true") => "kn:undefined",
+            (tag, _) => tag,
+        }
+    }
+
+    /// The target as it came, unless that is no text.
+    pub(super) fn target(&self) -> &'a str {
+        str::from_utf8(self.head.wire_target()).unwrap_or_else(|_| self.head.target())
+    }
+
+    pub(super) fn protocol(&self) -> &'static str {
+        protocol(self.head.version)
+    }
+
+    pub(super) fn peer(&self) -> SocketAddr {
+        canonical(self.peer)
+    }
+
+    /// A header's first value; empty without one, or when it is not text.
+    pub(super) fn text(&self, name: &str) -> &'a str {
+        self.head.header(name).and_then(fields::text).unwrap_or("")
+    }
+}
+
+fn protocol(version: Version) -> &'static str {
+    match version {
+        Version::HTTP_10 => "HTTP/1.0",
+        Version::HTTP_2 => "HTTP/2.0",
+        _ => "HTTP/1.1",
+    }
+}
+
+fn canonical(address: SocketAddr) -> SocketAddr {
+    SocketAddr::new(address.ip().to_canonical(), address.port())
 }
 
 /// Splits `host:port`, and strips an IPv6 address's brackets.
@@ -146,7 +177,7 @@ mod tests {
     fn route_tags_follow_the_two_headers() {
         let tag = |lines: &[(&str, &str)]| {
             let parts = parts(lines);
-            facts(&parts).route_tag(HeaderFlags::of(&parts.headers)).to_owned()
+            facts(&parts).convert(|arrival| arrival.route_tag().to_owned())
         };
         assert_eq!(tag(&[]), "kn:disabled");
         assert_eq!(tag(&[("knative-serving-default-route", "true")]), "kn:default");
@@ -159,8 +190,7 @@ mod tests {
 
     #[test]
     fn any_of_three_headers_makes_a_probe() {
-        let is_probe =
-            |facts: &RequestFacts<'_>, compat| facts.is_any_probe(HeaderFlags::of(&facts.parts.headers), compat);
+        let is_probe = |facts: &RequestFacts<'_>, compat| facts.convert(|arrival| arrival.is_any_probe(compat));
         let probe = |name: &str, value: &str| is_probe(&facts(&parts(&[(name, value)])), Compat::Strict);
         assert!(probe("user-agent", "kube-probe/1.30"));
         assert!(probe("k-network-probe", "queue"));

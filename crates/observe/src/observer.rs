@@ -2,16 +2,13 @@
 
 use super::component::Component;
 use super::config::{Config, Metrics as MetricsConfig, Tracing};
-use super::facts::RequestFacts;
+use super::facts::{Arrival, RequestFacts};
 use super::identity::Identity;
 use super::metrics::{Dropped, Metrics, More, Setup as MetricsSetup};
 use super::otlp::{Exporter, Signal};
 use super::request::RequestTelemetry;
 use super::request_log::{RequestLog, Template};
 use super::trace::{self, RequestTrace, Sampler, SpanQueue};
-use http_proxy::message::flags::HeaderFlags;
-use http_proxy::protocol::h1::FastRequest;
-use http_proxy::server::downstream::Downstream;
 use model::compat::Compat;
 use model::moment::Moment;
 use runtime::clock;
@@ -48,7 +45,7 @@ pub struct Unmet {
 /// With all of them off it does nothing, at no cost.
 #[derive(Clone)]
 pub struct Observer {
-    inner: Option<Arc<Inner>>,
+    pub(crate) inner: Option<Arc<Inner>>,
 }
 
 /// The enabled telemetry.
@@ -184,57 +181,35 @@ impl Observer {
 
     /// Starts a request's telemetry. Call it before the head is rewritten or the request refused.
     pub fn begin(&self, facts: &RequestFacts<'_>) -> RequestTelemetry {
-        self.begin_at(facts, HeaderFlags::of(&facts.parts.headers), clock::now())
+        self.begin_with_facts(facts, clock::now())
     }
 
-    /// [`Observer::begin`] with a known time, and a superset of the head's flags.
-    pub fn begin_at(&self, facts: &RequestFacts<'_>, flags: HeaderFlags, at: Moment) -> RequestTelemetry {
+    pub(crate) fn begin_with_facts(&self, facts: &RequestFacts<'_>, at: Moment) -> RequestTelemetry {
+        let mut telemetry = facts.convert(|arrival| self.arrive(arrival, at));
+        telemetry.keep_host(facts.host());
+        telemetry
+    }
+
+    /// [`Observer::begin`] for the proxies. An activator labels the host later, with [`RequestTelemetry::asks_for`].
+    #[doc(hidden)]
+    pub fn arrive(&self, arrival: &Arrival<'_>, at: Moment) -> RequestTelemetry {
         let Some(inner) = &self.inner else { return RequestTelemetry::off() };
-        let is_probe = facts.is_any_probe(flags, inner.compat);
+        let is_probe = arrival.is_any_probe(inner.compat);
         let metrics = inner.metrics.as_ref().filter(|_| !is_probe);
         let tracer = inner.tracer.as_ref().filter(|_| !is_probe);
         let log = inner.log.as_ref().filter(|log| !is_probe || log.probes);
-        let labels = metrics.map(|metrics| metrics.labels(facts, flags));
-        let trace = tracer.map(|tracer| RequestTrace::begin(facts, inner.component, tracer.sampler));
-        let logged = log.map(|log| log.capture(facts, trace.as_ref()));
+        let labels = metrics.map(|metrics| metrics.labels(arrival));
+        let trace = tracer.map(|tracer| Box::new(RequestTrace::begin(arrival, inner.component, tracer.sampler)));
+        let logged = log.map(|log| Box::new(log.capture(arrival, trace.as_deref())));
         if labels.is_none() && trace.is_none() && logged.is_none() {
             return RequestTelemetry::off();
         }
-        RequestTelemetry::begin((inner.clone(), at), facts, labels, trace, logged)
+        RequestTelemetry::new(inner.clone(), labels, at, trace, logged)
     }
 
     /// True if tracing or the request log is on.
     pub fn wants_heads(&self) -> bool {
         self.inner.as_ref().is_some_and(|inner| inner.tracer.is_some() || inner.log.is_some())
-    }
-
-    /// Like [`Observer::begin_fast`], but for metrics only.
-    pub fn begin_plain(&self, method: &http::Method, host: &[u8], tls: bool, at: Moment) -> RequestTelemetry {
-        let Some(inner) = &self.inner else { return RequestTelemetry::off() };
-        let Some(metrics) = &inner.metrics else { return RequestTelemetry::off() };
-        RequestTelemetry::new(inner.clone(), Some(metrics.fast_labels(method, host, tls)), at, None, None)
-    }
-
-    /// False if the log template reads headers that [`Observer::begin_fast`] cannot see.
-    pub fn supports_fast_path(&self) -> bool {
-        self.inner.as_ref().and_then(|inner| inner.log.as_ref()).is_none_or(RequestLog::supports_fast_path)
-    }
-
-    /// Starts metrics, trace and log entry of a request on the fast path. An
-    /// activator labels the host later, with [`RequestTelemetry::asks_for`].
-    pub fn begin_fast(&self, request: &FastRequest, downstream: &Downstream, at: Moment) -> RequestTelemetry {
-        let Some(inner) = &self.inner else { return RequestTelemetry::off() };
-        let labels = inner
-            .metrics
-            .as_ref()
-            .map(|metrics| metrics.fast_labels(request.method(), request.host_bytes(), downstream.tls));
-        let trace = inner
-            .tracer
-            .as_ref()
-            .map(|tracer| Box::new(RequestTrace::begin_fast(request, downstream, inner.component, tracer.sampler)));
-        let logged =
-            inner.log.as_ref().map(|log| Box::new(log.capture_fast(request, downstream.peer, trace.as_deref())));
-        RequestTelemetry::new(inner.clone(), labels, at, trace, logged)
     }
 
     /// Registers a reader of the number of running and queued requests.

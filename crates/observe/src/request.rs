@@ -1,15 +1,13 @@
 //! The metrics, trace and log entry of one request.
 
 use super::component::Component;
-use super::facts::RequestFacts;
 use super::identity::Identity;
 use super::metrics::{Labels, Registry, Series, Status};
 use super::observer::Inner;
 use super::request_log::Captured;
 use super::trace::{Ended, RequestTrace};
-use http::{HeaderMap, HeaderName, HeaderValue};
-use http_proxy::message::view::Headers;
-use http_proxy::protocol::h1::FastRequest;
+use http::{HeaderName, HeaderValue};
+use http_proxy::message::fields::Fields;
 use model::compat::Compat;
 use model::moment::Moment;
 use runtime::clock;
@@ -45,7 +43,9 @@ struct Live {
     labels: Option<Labels>,
     /// The revision's metrics, once an activator has routed the request.
     registry: Option<Arc<Registry>>,
-    /// Bytes of the request's body that were read.
+    /// Bytes of a request body that has arrived whole.
+    arrived_bytes: u64,
+    /// Bytes of any other request body that were read.
     read: Option<Arc<AtomicU64>>,
     trace: Option<Box<RequestTrace>>,
     logged: Option<Box<Captured>>,
@@ -92,22 +92,17 @@ impl RequestTelemetry {
         RequestTelemetry { live: None }
     }
 
-    pub(super) fn begin(
-        (inner, began): (Arc<Inner>, Moment),
-        facts: &RequestFacts<'_>,
-        labels: Option<Labels>,
-        trace: Option<RequestTrace>,
-        logged: Option<Captured>,
-    ) -> RequestTelemetry {
-        let named_later = labels.is_some() && inner.component == Component::Activator;
-        let destination =
-            named_later.then(|| Box::new(Destination { host: Some(facts.host().into()), ..Destination::default() }));
-        let trace = trace.map(Box::new);
-        let logged = logged.map(Box::new);
-        let live = Live { trace, logged, destination, ..Live::new(inner, labels, began) };
-        RequestTelemetry { live: Some(Box::new(live)) }
+    /// Keeps the requested host at an activator, which labels it once the revision is known.
+    pub(super) fn keep_host(&mut self, host: &str) {
+        if let Some(live) = &mut self.live
+            && live.labels.is_some()
+            && live.inner.component == Component::Activator
+        {
+            live.destination.get_or_insert_default().host = Some(host.into());
+        }
     }
 
+    #[inline]
     pub(super) fn new(
         inner: Arc<Inner>,
         labels: Option<Labels>,
@@ -132,7 +127,16 @@ impl RequestTelemetry {
         Some(live.read.get_or_insert_default().clone())
     }
 
+    /// Records the length of a request body that needs no counter.
+    #[inline]
+    pub(super) fn note_arrived(&mut self, bytes: usize) {
+        if let Some(live) = &mut self.live {
+            live.arrived_bytes = bytes as u64;
+        }
+    }
+
     /// True if nothing is recorded.
+    #[inline]
     pub fn is_off(&self) -> bool {
         self.live.is_none()
     }
@@ -174,7 +178,7 @@ impl RequestTelemetry {
         }
     }
 
-    /// Sets a fast request's host label at an activator. Call it after routing.
+    /// Sets the host label at an activator. Call it after routing.
     pub fn asks_for(&mut self, host: &[u8]) {
         if let Some(live) = &mut self.live {
             live.set_host(host);
@@ -183,17 +187,25 @@ impl RequestTelemetry {
 
     /// Makes headers that the proxy added visible to the log template.
     pub fn marked<'a>(&mut self, headers: impl Iterator<Item = (&'a HeaderName, &'a HeaderValue)>) {
-        let Some(live) = &mut self.live else { return };
-        if let (Some(captured), Some(log)) = (&mut live.logged, &live.inner.log) {
-            headers.for_each(|(name, value)| log.capture_header(captured, name, value));
+        headers.for_each(|(name, value)| self.note_header(name.as_str(), value.as_bytes()));
+    }
+
+    /// [`RequestTelemetry::marked`] for one header.
+    #[doc(hidden)]
+    #[inline]
+    pub fn note_header(&mut self, name: &str, value: &[u8]) {
+        if let Some(Live { logged: Some(captured), inner, .. }) = self.live.as_deref_mut()
+            && let Some(log) = &inner.log
+        {
+            log.capture_header(captured, name, value);
         }
     }
 
     /// Starts an attempt at a pod, and sets `traceparent` if tracing is on.
-    pub fn at_pod(&mut self, fields: &mut HeaderMap, name: &Arc<str>, address: SocketAddr) {
+    #[doc(hidden)]
+    pub fn begin_attempt(&mut self, fields: &mut Fields, name: &Arc<str>, address: SocketAddr, now: Moment) {
         let Some(live) = &mut self.live else { return };
         let strict = live.inner.compat == Compat::Strict;
-        let now = clock::now();
         // The previous attempt's response was not forwarded.
         if live.call_ended(now).is_some() {
             live.response_head = None;
@@ -208,19 +220,6 @@ impl RequestTelemetry {
         if let Some(read) = &live.read {
             read.store(0, Ordering::Relaxed);
         }
-        self.name_pod(fields, name, address);
-    }
-
-    /// [`RequestTelemetry::at_pod`] for the fast path. Call it before the request is addressed to the pod.
-    pub fn at_pod_fast(&mut self, request: &mut FastRequest, name: &Arc<str>, address: SocketAddr, at: Moment) {
-        self.begin_fast_attempt(at, request.body_bytes());
-        self.name_pod(request, name, address);
-    }
-
-    /// Records the chosen pod in the log entry and the trace.
-    fn name_pod(&mut self, fields: &mut impl Headers, name: &Arc<str>, address: SocketAddr) {
-        let Some(live) = &mut self.live else { return };
-        let strict = live.inner.compat == Compat::Strict;
         // Knative leaves the pod's name and address empty.
         let who = live.destination.as_mut().and_then(|destination| destination.who.as_mut());
         if let (Some(who), true, false) = (who, live.logged.is_some(), strict) {
@@ -263,7 +262,9 @@ impl RequestTelemetry {
 
     /// Starts the call to the app, and sets `traceparent` if tracing is on. A retry changes
     /// nothing.
-    pub fn at_app(&mut self, fields: &mut HeaderMap, at: Moment) {
+    #[doc(hidden)]
+    #[inline]
+    pub fn begin_app_call(&mut self, fields: &mut Fields, at: Moment) {
         let Some(live) = &mut self.live else { return };
         if live.called.is_none() {
             live.called = Some(at);
@@ -271,39 +272,8 @@ impl RequestTelemetry {
                 metrics.started();
             }
         }
-        self.trace_app_call(fields);
-    }
-
-    /// [`RequestTelemetry::at_app`] for the fast path.
-    pub fn at_app_fast(&mut self, request: &mut FastRequest, at: Moment) {
-        self.begin_fast_app_request(at, request.body_bytes());
-        self.trace_app_call(request);
-    }
-
-    fn trace_app_call(&mut self, head: &mut impl Headers) {
-        if let Some(Live { trace: Some(trace), inner, .. }) = self.live.as_deref_mut() {
-            trace.called(head, || inner.app.clone().unwrap_or_default(), false);
-        }
-    }
-
-    /// Starts a fast request's call to the app, for metrics only.
-    pub fn begin_fast_app_request(&mut self, at: Moment, body_bytes: usize) {
-        let Some(live) = &mut self.live else { return };
-        live.called = Some(at);
-        if let Some(metrics) = &live.inner.metrics {
-            metrics.started();
-        }
-        if body_bytes > 0 {
-            live.read = Some(Arc::new(AtomicU64::new(body_bytes as u64)));
-        }
-    }
-
-    /// Starts a fast request's attempt at a pod, for metrics only.
-    pub fn begin_fast_attempt(&mut self, at: Moment, body_bytes: usize) {
-        let Some(live) = &mut self.live else { return };
-        live.called = Some(at);
-        if body_bytes > 0 {
-            live.read = Some(Arc::new(AtomicU64::new(body_bytes as u64)));
+        if let Live { trace: Some(trace), inner, .. } = &mut **live {
+            trace.called(fields, || inner.app.clone().unwrap_or_default(), false);
         }
     }
 
@@ -314,7 +284,15 @@ impl RequestTelemetry {
         }
     }
 
-    /// Records the response head of a fast request.
+    /// Starts a call for metrics only.
+    pub fn begin_fast_attempt(&mut self, at: Moment, body_bytes: usize) {
+        self.note_arrived(body_bytes);
+        if let Some(live) = &mut self.live {
+            live.called = Some(at);
+        }
+    }
+
+    /// Records a response head in place of any earlier one.
     pub fn answered_fast(&mut self, status: u16, at: Moment) {
         if let Some(live) = &mut self.live {
             live.response_head = None;
@@ -337,9 +315,11 @@ impl RequestTelemetry {
     }
 
     /// Records `grpc-status` from the response's headers or trailers. Knative has no such label.
-    pub(super) fn record_grpc_status(&mut self, fields: &HeaderMap) {
-        if let Some(live) = self.live.as_mut().filter(|live| live.inner.compat == Compat::Better) {
-            live.grpc_status = http_proxy::message::grpc_status::code(fields).or(live.grpc_status);
+    #[doc(hidden)]
+    #[inline]
+    pub fn note_grpc_status(&mut self, code: Option<u8>) {
+        if let Some(live) = self.live.as_mut().filter(|live| code.is_some() && live.inner.compat == Compat::Better) {
+            live.grpc_status = code;
         }
     }
 
@@ -377,6 +357,7 @@ impl Live {
             grpc_status: None,
             labels,
             registry: None,
+            arrived_bytes: 0,
             read: None,
             trace: None,
             logged: None,
@@ -397,7 +378,7 @@ impl Live {
     }
 
     fn bytes_read(&self) -> u64 {
-        self.read.as_ref().map_or(0, |read| read.load(Ordering::Relaxed))
+        self.read.as_ref().map_or(self.arrived_bytes, |read| read.load(Ordering::Relaxed))
     }
 
     /// Records the upstream call, if any, and returns its duration.

@@ -1,23 +1,26 @@
 //! The released paths below `message`.
 
 pub mod flags {
-    pub use http_proxy::message::flags::HeaderFlags;
+    pub use http_proxy::released::flags::HeaderFlags;
 }
 
 pub mod forwarded {
-    pub use http_proxy::message::forwarded::add;
+    pub use http_proxy::released::headers::add_forwarded as add;
 }
 
 pub mod head {
-    pub use http_proxy::message::head::{Head, Probe, bare_host, is_idempotent, without_port};
+    pub use http_proxy::message::head::{Probe, bare_host, without_port};
+    pub use http_proxy::released::head::{Head, is_idempotent};
 }
 
 pub mod headers {
     pub use http_proxy::message::headers::{
         AWAIT_SLOT, COLD_START, FREE, HANDBACK, KUBELET_PROBE, LEASE, NETWORK_HASH, NETWORK_PROBE, OFFER,
-        ORIGINAL_HOST, PASSTHROUGH, PROXY, PROXY_REQUEST, REASON, SERVING_NAMESPACE, SERVING_REVISION, before_routing,
-        forwarded_for, keep_alive_timeout, marked_to_client, receive, remove_revision, strip_hop_by_hop, to_app,
-        to_client, to_pod, trailers_to_client, upgrade_protocol,
+        ORIGINAL_HOST, PASSTHROUGH, PROXY, PROXY_REQUEST, REASON, SERVING_NAMESPACE, SERVING_REVISION,
+    };
+    pub use http_proxy::released::headers::{
+        before_routing, forwarded_for, keep_alive_timeout, marked_to_client, receive, remove_revision,
+        strip_hop_by_hop, to_app, to_client, to_pod, trailers_to_client, upgrade_protocol,
     };
 }
 
@@ -30,11 +33,12 @@ pub mod reason_code {
 }
 
 pub mod scrape {
-    pub use http_proxy::message::scrape::discovered_target;
+    pub use http_proxy::released::head::discovered_target;
 }
 
 pub mod target {
-    pub use http_proxy::message::target::{AsItCame, host_of, in_version, to_app, to_host, to_pod};
+    pub use http_proxy::message::convert::AsItCame;
+    pub use http_proxy::released::target::{host_of, in_version, to_app, to_host, to_pod};
 }
 
 pub mod trust {
@@ -42,5 +46,5 @@ pub mod trust {
 }
 
 pub mod view {
-    pub use http_proxy::message::view::{Headers, RequestHead};
+    pub use http_proxy::released::view::{Headers, RequestHead};
 }

@@ -10,12 +10,15 @@ pub mod grpc {
 
 pub mod h1 {
     pub use crate::released::handler::{Conditions, Handler, resume, serve};
+    pub use http_proxy::message::convert::Withheld;
     pub use http_proxy::protocol::h1::{
-        Answered, Answering, BodyError, Break, Called, Connection, DisconnectHint, Doubt, End, FastRequest, Guess,
-        Held, Hold, Incoming, Interim, Malformed, NotUpgraded, OnUpgrade, Options, Outgoing, Received, Relay,
-        RequestHandler, Resumed, Rules, Settings, Source, Turn, Upgraded, Withheld,
+        BodyError, Break, Connection, DisconnectHint, Doubt, Guess, Hold, Incoming, Interim, Malformed, NotUpgraded,
+        OnUpgrade, Received, Settings, Upgraded,
     };
-    pub use http_proxy::released::connection::SendError;
+    pub use http_proxy::released::connection::{Options, Outgoing, SendError};
+    pub use http_proxy::released::fast_path::{Called, Relay, Source};
+    pub use http_proxy::released::fast_request::{FastRequest, Rules};
+    pub use http_proxy::released::handler::{Answered, Answering, End, Held, RequestHandler, Resumed, Turn};
 
     pub mod fuzzing {
         pub use http_proxy::protocol::h1::fuzzing::{

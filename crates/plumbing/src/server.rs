@@ -9,9 +9,10 @@ pub mod graceful_close {
 }
 
 pub mod grpc_status {
-    pub use http_proxy::message::grpc_status::{code, is_call};
+    pub use http_proxy::message::grpc_status::code;
+    pub use http_proxy::released::body::as_grpc as instead_of;
+    pub use http_proxy::released::headers::is_call;
     pub use http_proxy::released::with_reason::trailers;
-    pub use http_proxy::server::refusal::as_grpc as instead_of;
 }
 
 pub mod probe {
@@ -28,7 +29,8 @@ pub mod refuse {
 
 pub mod serve {
     pub use crate::released::service::{Service, serve};
-    pub use http_proxy::server::serve::{HttpService, Port, Settings, serve_port};
+    pub use http_proxy::released::service::{HttpService, serve_port};
+    pub use http_proxy::server::serve::{Port, Settings};
 }
 
 pub mod side {

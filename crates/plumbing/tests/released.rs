@@ -3,11 +3,12 @@
 use http::{Request, Response};
 use http_proxy::body::Body;
 use http_proxy::body::incoming::Incoming;
+use http_proxy::message::trust::Trust;
 use http_proxy::protocol::h1::{self, Guess};
 use http_proxy::server::downstream::Downstream;
 use http_proxy::server::serve::Settings;
 use http_proxy::server::worker::{Worker, Workers};
-use plumbing::protocol::h1::{Conditions, Handler};
+use plumbing::protocol::h1::{Answered, Called, Conditions, Connection, FastRequest, Handler, Options, Rules};
 use plumbing::server::serve::{Service, serve};
 use runtime::net::fds::Budget;
 use runtime::shutdown::Shutdown;
@@ -69,4 +70,61 @@ async fn a_released_handler_is_served() {
         plumbing::protocol::h1::serve(socket, conditions, std::future::pending(), Teapot).await;
     };
     tokio::join!(serving, assert_teapot(address));
+}
+
+/// Holds each fast request once, and then sends it to an app on a new connection.
+#[derive(Clone)]
+struct Forwarder(SocketAddr);
+
+impl Service for Forwarder {
+    fn whole(&self, _: Arc<Downstream>, _: Request<Incoming>) -> impl Future<Output = Response<Body>> + use<> {
+        std::future::ready(teapot())
+    }
+
+    fn rules(&self, _: &Downstream) -> Option<Rules> {
+        Some(Rules::of([192, 0, 2, 9].into(), &Trust::everybody()))
+    }
+
+    async fn plain(&self, _: &Arc<Downstream>, mut request: FastRequest) -> Option<Answered<Body>> {
+        let app = self.0;
+        let answering = async move {
+            let connection = Connection::<Body>::new(TcpStream::connect(app).await.unwrap());
+            let status = match connection.call(&mut request).await {
+                Called::Answered(source) => source.status(),
+                Called::Whole(connection) => {
+                    connection.answer(request.method().clone(), Options::default()).await.ok()?.status()
+                }
+                Called::NotSent | Called::Broken(_) => return None,
+            };
+            Some(Answered::Whole(Box::new(Response::builder().status(status).body(Body::empty()).unwrap())))
+        };
+        Some(Answered::Held(Box::pin(async move { Box::pin(answering) as _ })))
+    }
+}
+
+#[tokio::test]
+async fn a_released_service_holds_and_forwards_fast_requests() {
+    let app = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let shutdown = Shutdown::new();
+    let workers = Workers::only(Worker::here(&shutdown, Budget::unlimited()));
+    tokio::spawn(serve(listener, workers, Settings::default(), shutdown, Forwarder(app.local_addr().unwrap())));
+    let mut client = TcpStream::connect(address).await.unwrap();
+    for response in ["201 Created\r\ncontent-length: 0", "202 Accepted\r\ntransfer-encoding: chunked"] {
+        client.write_all(b"POST /a HTTP/1.1\r\nhost: a\r\ncontent-length: 2\r\n\r\nhi").await.unwrap();
+        let mut upstream = app.accept().await.unwrap().0;
+        let request = read_until(&mut upstream, "\r\n\r\nhi").await;
+        assert!(request.starts_with("POST /a ") && request.contains("X-Forwarded-For: 192.0.2.9\r\n"), "{request}");
+        upstream.write_all(format!("HTTP/1.1 {response}\r\n\r\n").as_bytes()).await.unwrap();
+        assert_eq!(read_until(&mut client, "\r\n\r\n").await[9..12], response[..3]);
+    }
+}
+
+async fn read_until(socket: &mut TcpStream, end: &str) -> String {
+    let mut text = String::new();
+    while !text.ends_with(end) {
+        text.push(socket.read_u8().await.unwrap().into());
+    }
+    text
 }

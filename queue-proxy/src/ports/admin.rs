@@ -4,6 +4,7 @@ use crate::kubelet;
 use crate::sidecar::Sidecar;
 use http::{Request, Response, StatusCode};
 use http_proxy::body::Body;
+use http_proxy::message::fields::Fields;
 use http_proxy::message::trust::UNKNOWN_PEER;
 use http_proxy::server::side;
 use hyper::body::Incoming;
@@ -28,12 +29,12 @@ async fn respond(sidecar: Arc<Sidecar>, request: Request<Incoming>) -> Response<
     }
     let peer = request.extensions().get::<SocketAddr>().map_or(UNKNOWN_PEER, |peer| peer.ip().to_canonical());
     let secret = sidecar.options.drain_secret.as_ref();
-    let is_allowed_peer =
-        sidecar.config.trust.peers.contains(peer) || kubelet::is_link_local_caller(peer, secret, request.headers());
+    let is_allowed_peer = sidecar.config.trust.peers.contains(peer)
+        || kubelet::is_link_local_caller(peer, secret, &Fields::from_map(request.headers()));
     if !is_allowed_peer {
         return forbidden(peer, "caller is not in ZEROSCALE_TRUSTED_PEERS");
     }
-    if secret.is_some_and(|secret| !secret.is_in(request.headers())) {
+    if secret.is_some_and(|secret| !secret.is_in(&Fields::from_map(request.headers()))) {
         return forbidden(peer, "X-Zeroscale-Secret does not match ZEROSCALE_DRAIN_SECRET");
     }
     tracing::info!(method = %request.method(), %peer, "Attached drain handler from user-container");

@@ -3,12 +3,12 @@
 use crate::lease;
 use crate::sidecar::Sidecar;
 use bytes::Bytes;
-use http::header::{ALLOW, CONTENT_TYPE, HeaderValue, ORIGIN};
-use http::request::Parts;
+use http::header::{ALLOW, CONTENT_TYPE, HeaderValue};
 use http::{Method, Response, StatusCode};
 use http_proxy::body::Body;
 use http_proxy::message::browser;
 use http_proxy::message::reason_code::ReasonCode;
+use http_proxy::message::request::RequestHead;
 use http_proxy::server::refusal::Refusal;
 use http_proxy::server::side;
 use runtime::shutdown::Shutdown;
@@ -28,7 +28,7 @@ const FOR: &str = "for";
 pub(crate) async fn serve(sidecar: Arc<Sidecar>, listener: TcpListener, shutdown: Shutdown) {
     let port = listener.local_addr().map_or(0, |address| address.port());
     side::serve(listener, shutdown, move |request| {
-        let (head, _) = request.into_parts();
+        let head = RequestHead::from(&request.into_parts().0);
         let response = if is_from_web_page(&head, port) {
             Refusal::new(ReasonCode::InternalPort).response()
         } else {
@@ -40,18 +40,19 @@ pub(crate) async fn serve(sidecar: Arc<Sidecar>, listener: TcpListener, shutdown
 }
 
 /// Returns whether a web page has made the request. A browser sends `Origin` with every POST, and no app does.
-fn is_from_web_page(head: &Parts, port: u16) -> bool {
-    head.headers.contains_key(ORIGIN) || browser::is_rebound(head, port) || browser::is_cross_origin(head, port)
+fn is_from_web_page(head: &RequestHead, port: u16) -> bool {
+    head.header("origin").is_some() || browser::is_rebound(head, port) || browser::is_cross_origin(head, port)
 }
 
 /// Sets the lease if the request is a POST, and responds with the time that is left.
-fn respond(sidecar: &Sidecar, head: &Parts) -> Response<Body> {
-    if head.uri.path() != LEASE_PATH {
+fn respond(sidecar: &Sidecar, head: &RequestHead) -> Response<Body> {
+    let (path, query) = head.path_and_query();
+    if path != LEASE_PATH {
         return side::not_found();
     }
     match head.method {
         Method::GET | Method::HEAD => {}
-        Method::POST => match parse_duration(head.uri.query().unwrap_or_default()) {
+        Method::POST => match parse_duration(query.strip_prefix('?').unwrap_or_default()) {
             Ok(duration) => sidecar.set_lease(duration),
             Err(error) => return text_response(StatusCode::BAD_REQUEST, error),
         },

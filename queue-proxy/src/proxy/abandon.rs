@@ -2,19 +2,19 @@
 
 use super::context::RequestContext;
 use super::reject::Rejection;
-use http_proxy::client::delivery::Awaited;
+use http_proxy::client::delivery::Delivery;
 use http_proxy::server::abandoned::Call;
 
 /// Treats a request as abandoned if it is dropped during the call to the app, as happens when the client disconnects.
 ///
 /// The guard borrows the context and the call's state, so the call reaches both through the guard's fields.
-pub(super) struct AbandonGuard<'c, 'a, T: AsMut<Awaited>> {
+pub(super) struct AbandonGuard<'c, 'a> {
     pub(super) ctx: &'c mut RequestContext<'a>,
     /// The state of the call, which still holds the connection to the app after the call has been dropped.
-    pub(super) call: &'c mut T,
+    pub(super) call: &'c mut Delivery,
 }
 
-impl<T: AsMut<Awaited>> AbandonGuard<'_, '_, T> {
+impl AbandonGuard<'_, '_> {
     /// Disarms the guard if the call ended in time. `result` comes from [`RequestContext::within_deadlines`], so an
     /// error is a timeout. The guard is then dropped while armed, and treats the request as abandoned.
     #[inline]
@@ -25,7 +25,7 @@ impl<T: AsMut<Awaited>> AbandonGuard<'_, '_, T> {
     }
 }
 
-impl<T: AsMut<Awaited>> Drop for AbandonGuard<'_, '_, T> {
+impl Drop for AbandonGuard<'_, '_> {
     #[cold]
     fn drop(&mut self) {
         let RequestContext { sidecar, downstream, slot, deadlines, moment, .. } = &mut *self.ctx;
@@ -39,6 +39,6 @@ impl<T: AsMut<Awaited>> Drop for AbandonGuard<'_, '_, T> {
         let (deadline, _) = deadlines.earliest();
         let call = Call { pod: &sidecar.abandoned, has_limit: slot.permit.is_some(), sent: *moment, deadline };
         // If the app may still be working, a background task takes the permit and keeps it until the app is done.
-        self.call.as_mut().abandon(&downstream.worker, call, || slot.permit.take());
+        self.call.awaited.abandon(&downstream.worker, call, || slot.permit.take());
     }
 }

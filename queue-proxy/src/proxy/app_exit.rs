@@ -5,24 +5,26 @@
 
 use super::version::{self, SendResult};
 use crate::sidecar::Sidecar;
-use http::Request;
 use http_proxy::body::Body;
 use http_proxy::client::Pool;
 use http_proxy::client::delivery::Delivery;
+use http_proxy::message::request::RequestHead;
 use std::pin::pin;
 use tokio_util::either::Either;
 use tokio_util::sync::CancellationToken;
 
 /// Sends the request to the app, unless the app exits before the request has a connection.
+#[inline(always)]
 pub(super) fn send(
     sidecar: &Sidecar,
     pool: &Pool,
-    request: Request<Body>,
+    head: &mut RequestHead,
+    body: Body,
     delivery: &mut Delivery,
 ) -> impl Future<Output = SendResult> {
     match &sidecar.options.app_exited {
-        None => Either::Left(version::send(sidecar, pool, request, delivery)),
-        Some(exited) => Either::Right(Box::pin(send_until_exit(exited, sidecar, pool, request, delivery))),
+        None => Either::Left(version::send(sidecar, pool, head, body, delivery)),
+        Some(exited) => Either::Right(Box::pin(send_until_exit(exited, sidecar, pool, head, body, delivery))),
     }
 }
 
@@ -30,13 +32,14 @@ async fn send_until_exit(
     exited: &CancellationToken,
     sidecar: &Sidecar,
     pool: &Pool,
-    request: Request<Body>,
+    head: &mut RequestHead,
+    body: Body,
     delivery: &mut Delivery,
 ) -> SendResult {
     // The pool fills this cell when the request gets a connection.
     let connection = delivery.connected.get_or_insert_default().clone();
     let earlier_attempts = delivery.attempts;
-    let mut sending = pin!(version::send(sidecar, pool, request, delivery));
+    let mut sending = pin!(version::send(sidecar, pool, head, body, delivery));
     match exited.run_until_cancelled(&mut sending).await {
         Some(result) => result,
         // The app may have read the request before it exited, and its response may still be on the way.

@@ -1,8 +1,7 @@
-//! The state that a request carries through the phases, on the general and the fast path.
+//! The state that a request carries through the phases.
 
 use super::reject::Rejection;
 use crate::sidecar::{InFlightGuard, Sidecar};
-use http::HeaderValue;
 use http_proxy::admission::limiter::Permit;
 use http_proxy::admission::limiter::departure::WaitingClient;
 use http_proxy::body::deadline::Deadlines;
@@ -30,7 +29,7 @@ pub(super) struct RequestContext<'a> {
     pub(super) telemetry: RequestTelemetry,
     /// The nonce that identifies an activator's offer, or `None` for any other request. An offer must be served at
     /// once, or handed back with its nonce.
-    pub(super) offer: Option<Box<HeaderValue>>,
+    pub(super) offer: Option<Box<[u8]>>,
     /// The latest clock reading, taken on arrival and again on leaving the queue.
     pub(super) now: Instant,
     /// The same time as `now`, on the clock that stats use.
@@ -84,10 +83,10 @@ impl RequestContext<'_> {
         }
     }
 
-    /// Records that the head of the app's response has arrived. `grpc_status` returns the gRPC status in that head,
+    /// Records that the head of the app's response has arrived. `grpc_status` is the gRPC status in that head,
     /// which only a gRPC call that failed at once has.
     #[inline]
-    pub(super) fn note_response(&mut self, status: u16, grpc_status: impl FnOnce() -> Option<u8>, at: Moment) {
+    pub(super) fn note_response(&mut self, status: u16, grpc_status: Option<u8>, at: Moment) {
         tracing::debug!(peer = %self.downstream.peer, status, "the app has responded");
         self.telemetry.answered_at(status, at);
         let Some(in_flight) = &self.slot.in_flight else { return };
@@ -97,7 +96,7 @@ impl RequestContext<'_> {
         let sent = self.moment;
         self.sidecar.abandoned.note_response(sent, at);
         if let Some(responses) = &self.sidecar.responses
-            && !is_server_error(status, grpc_status())
+            && !is_server_error(status, grpc_status)
         {
             responses.count_response(sent, at);
         }

@@ -3,9 +3,11 @@
 use crate::sidecar::Sidecar;
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HeaderValue};
-use http::{HeaderMap, Response, StatusCode};
+use http::{Response, StatusCode};
 use http_proxy::body::Body;
+use http_proxy::message::fields::{self, Fields};
 use http_proxy::message::head::Probe;
+use http_proxy::message::name::Name;
 use http_proxy::message::reason_code::ReasonCode;
 use http_proxy::message::{headers, offer};
 use http_proxy::server::downstream::Downstream;
@@ -25,8 +27,8 @@ pub(super) async fn respond(
     sidecar: &Sidecar,
     downstream: &Downstream,
     kind: &Probe,
-    probe_headers: &HeaderMap,
-    offer: Option<&HeaderValue>,
+    probe_headers: &Fields,
+    offer: Option<&[u8]>,
 ) -> Response<Body> {
     downstream.note_activator();
     if sidecar.drain.is_draining() && !sidecar.is_last_resort.load(Ordering::Relaxed) {
@@ -46,11 +48,11 @@ pub(super) async fn respond(
 }
 
 /// Returns how long the probe asks to wait for a free slot. An activator sends such a probe to a full pod.
-fn requested_slot_wait(sidecar: &Sidecar, probe_headers: &HeaderMap) -> Option<Duration> {
+fn requested_slot_wait(sidecar: &Sidecar, probe_headers: &Fields) -> Option<Duration> {
     if !sidecar.settings.accept_offers {
         return None;
     }
-    let millis = probe_headers.get(headers::AWAIT_SLOT)?.to_str().ok()?.parse().ok()?;
+    let millis = fields::text(probe_headers.get(Name::AwaitSlot)?)?.parse().ok()?;
     Some(Duration::from_millis(millis).min(SLOT_WAIT_MAX))
 }
 

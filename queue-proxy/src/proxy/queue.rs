@@ -4,13 +4,13 @@ use super::context::RequestContext;
 use super::reject::Rejection;
 use http_proxy::admission::limiter::Acquisition;
 use http_proxy::admission::limiter::departure::WaitingClient;
-use http_proxy::message::view::RequestHead;
+use http_proxy::message::request::RequestHead;
 use runtime::clock;
 use tokio::time::Instant;
 
 /// Waits for a slot if the request needs one, and stores its permit in `ctx`.
-pub(super) async fn acquire(ctx: &mut RequestContext<'_>, head: &impl RequestHead) -> Result<(), Rejection> {
-    tracing::debug!(peer = %ctx.downstream.peer, method = %head.method(), path = head.path_and_query().0, "admitted a request");
+pub(super) async fn acquire(ctx: &mut RequestContext<'_>, head: &mut RequestHead) -> Result<(), Rejection> {
+    tracing::debug!(peer = %ctx.downstream.peer, method = %head.method, path = head.path_and_query().0, "admitted a request");
     // An activator's offer may have taken its permit on admission. A request that is not counted is not limited either.
     let has_permit = ctx.slot.permit.is_some();
     let is_counted = ctx.slot.in_flight.is_some();
@@ -40,6 +40,7 @@ pub(super) async fn acquire(ctx: &mut RequestContext<'_>, head: &impl RequestHea
         Acquisition::Wait(waiting) => waiting,
     };
     tracing::debug!(peer = %ctx.downstream.peer, "the request waits for a slot");
+    head.shrink();
     let granted = ctx.within_deadlines(waiting).await?;
     let permit = granted.map_err(|reason| Rejection::Refused(reason.into()))?;
     let arrived = ctx.moment;

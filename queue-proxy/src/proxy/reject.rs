@@ -8,6 +8,7 @@ use http_proxy::body::Body;
 use http_proxy::client::SendError;
 use http_proxy::message::headers;
 use http_proxy::message::reason_code::ReasonCode;
+use http_proxy::message::response::Reply;
 use http_proxy::server::refusal::{self, Refusal};
 use observe::End;
 
@@ -29,7 +30,12 @@ impl From<ReasonCode> for Rejection {
 
 /// Returns the response to a rejected request. If an activator has offered the request and the app never got it, the
 /// response hands the request back, so that the activator can try another pod.
-pub(super) fn reject(mut ctx: RequestContext<'_>, rejection: Rejection) -> Response<Body> {
+#[cold]
+pub(super) fn reject(ctx: RequestContext<'_>, rejection: Rejection) -> Reply<Body> {
+    response(ctx, rejection).into()
+}
+
+fn response(mut ctx: RequestContext<'_>, rejection: Rejection) -> Response<Body> {
     ctx.note_client_stayed();
     let sidecar = ctx.sidecar;
     let refusal = match (rejection, &ctx.offer) {
@@ -57,11 +63,11 @@ pub(super) fn reject(mut ctx: RequestContext<'_>, rejection: Rejection) -> Respo
 
 /// Returns the response that tells the activator that its offer never reached the app. The activator may then retry the
 /// request, whatever its method. The handback header has the form `NONCE CAUSE free=SLOTS`.
-fn handback(sidecar: &Sidecar, nonce: &HeaderValue, reason: ReasonCode, cause: &str) -> Response<Body> {
+fn handback(sidecar: &Sidecar, nonce: &[u8], reason: ReasonCode, cause: &str) -> Response<Body> {
     let mut response = Refusal::new(reason).response();
     *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
     let details = format!(" {cause} free={}", sidecar.free_slots());
-    let value = [nonce.as_bytes(), details.as_bytes()].concat();
+    let value = [nonce, details.as_bytes()].concat();
     if let Ok(value) = HeaderValue::from_bytes(&value) {
         response.headers_mut().insert(headers::HANDBACK, value);
     }

@@ -4,12 +4,9 @@
 use crate::options::Options;
 use http_proxy::message::forwarded::RepeatedHost;
 use model::compat::Compat;
-use observe::Observer;
 use std::time::Duration;
 
 pub(crate) struct ProxySettings {
-    /// Use the fast path for the requests that allow it.
-    pub(super) fast_path: bool,
     /// Accept offers (requests that a full sidecar hands back to the activator), and say so in probe responses.
     pub(super) accept_offers: bool,
     /// Share the queue fairly among clients, and serve the newest request first while clients are giving up.
@@ -51,10 +48,9 @@ pub(crate) struct ProxySettings {
 }
 
 impl ProxySettings {
-    pub(crate) fn new(compat: Compat, options: &Options, observer: &Observer) -> ProxySettings {
+    pub(crate) fn new(compat: Compat, options: &Options) -> ProxySettings {
         let strict = compat == Compat::Strict;
         ProxySettings {
-            fast_path: !strict && !options.hold_slot && observer.supports_fast_path(),
             accept_offers: !strict,
             reorder_queue: !strict,
             hold_abandoned: !strict,

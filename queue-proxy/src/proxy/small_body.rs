@@ -6,14 +6,15 @@ use super::receive::InboundRequest;
 use super::reject::Rejection;
 use http_proxy::body::Body;
 use http_proxy::body::replay::{PREFIX_BYTES_MAX, ReplayBody};
-use http_proxy::message::flags::HeaderFlags;
+use http_proxy::message::fields::Fields;
+use http_proxy::message::name::Name;
 use http_proxy::message::reason_code::ReasonCode;
 use hyper::body::Body as _;
 use std::future::poll_fn;
 
 /// Returns whether the request's body must arrive before the request is admitted.
 #[inline]
-pub(super) fn is_awaited(ctx: &RequestContext<'_>, request: &InboundRequest) -> bool {
+pub(super) fn is_awaited(ctx: &RequestContext<'_>, head: &Fields, request: &InboundRequest) -> bool {
     if request.upload.is_none() || ctx.sidecar.limiter.is_none() || !ctx.sidecar.settings.await_small_bodies {
         return false;
     }
@@ -26,7 +27,7 @@ pub(super) fn is_awaited(ctx: &RequestContext<'_>, request: &InboundRequest) -> 
         return false;
     }
     // With `Expect`, the app decides whether the body is sent.
-    if request.flags.have(HeaderFlags::EXPECT) {
+    if head.has(Name::Expect) {
         return false;
     }
     // A longer body, or a body of unknown length, may be a stream that waits for the response.

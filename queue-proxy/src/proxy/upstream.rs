@@ -6,73 +6,52 @@ use super::context::RequestContext;
 use super::receive::{self, InboundRequest};
 use super::reject::Rejection;
 use crate::dismiss;
-use http::header::EXPECT;
-use http::{Request, Response, request};
 use http_proxy::body::Body;
 use http_proxy::body::deadline::Deadlines;
 use http_proxy::client::Received;
 use http_proxy::client::delivery::Delivery;
-use http_proxy::message::flags::HeaderFlags;
 use http_proxy::message::head;
+use http_proxy::message::name::Name;
 use http_proxy::message::reason_code::ReasonCode;
-use http_proxy::protocol::h1::{FastRequest, Hold, Interim};
+use http_proxy::message::request::RequestHead;
+use http_proxy::message::response::Reply;
+use http_proxy::protocol::h1::Hold;
 use hyper::body::Body as _;
 use model::compat::Compat;
-use policy::admission::retry::Attempts;
 use std::pin::pin;
 use std::time::Duration;
 use tokio::sync::oneshot;
-use tokio_util::either::Either;
 
 /// How long a refused connection is retried if the client will try elsewhere.
 const BRIEF_CONNECT_RETRY: Duration = Duration::from_millis(20);
 
-type Outcome = Result<Response<Received>, Rejection>;
-
-/// Sends a request from the general path to the app.
-pub(super) fn send(ctx: &mut RequestContext<'_>, request: InboundRequest) -> impl Future<Output = Outcome> {
-    let InboundRequest { arrived, head, is_uncounted: _, flags, mut parts, body, upload, interim } = request;
-    ctx.telemetry.at_app(&mut parts.headers, ctx.moment);
-    let mut delivery = new_delivery(ctx, &parts, head.idempotent, &body, interim);
-    // The flags date from before the head was rewritten, which removes `Expect` from an activator's offer.
-    if flags.have(HeaderFlags::EXPECT) && parts.headers.contains_key(EXPECT) {
-        // The body is held back until the app sends `100 Continue`, or until the timeout.
-        let timeout = ctx.downstream.worker.wheel().sleep(ctx.sidecar.settings.continue_timeout);
-        delivery.hold = Hold::UntilContinueOr(timeout);
-    }
-    let request = Request::from_parts(parts, ctx.telemetry.reads(body));
-    if ctx.sidecar.options.hold_slot {
-        // The detached task may outlive the context, so it needs deadlines of its own.
-        let deadlines = receive::deadlines(ctx.sidecar, ctx.downstream, arrived, upload.as_ref());
-        return Either::Left(Box::pin(send_detached(ctx, request, delivery, deadlines)));
-    }
-    Either::Right(deliver(ctx, request, delivery))
-}
-
-/// Sends a request from the fast path that no pooled connection could take. The request is converted, because only the
-/// general path's client opens connections and chooses the HTTP version.
-pub(super) async fn send_unpooled(ctx: &mut RequestContext<'_>, request: FastRequest, attempts: Attempts) -> Outcome {
-    let interim = request.interim();
-    let (parts, body) = request.into_general();
-    let body = if body.is_empty() { Body::empty() } else { Body::full(body) };
-    let delivery =
-        Delivery { attempts, ..new_delivery(ctx, &parts, head::is_idempotent(&parts), &body, Some(interim)) };
-    let request = Request::from_parts(parts, body);
-    deliver(ctx, request, delivery).await
-}
+type Outcome = Result<Reply<Received>, Rejection>;
 
 /// Sends the request within its deadlines. If the future is dropped, the request counts as abandoned.
 #[expect(clippy::manual_async_fn, reason = "`async fn` stores its arguments twice, enlarging the future")]
-fn deliver(
+#[inline]
+pub(super) fn send(
     ctx: &mut RequestContext<'_>,
-    request: Request<Body>,
-    mut delivery: Delivery,
+    head: &mut RequestHead,
+    request: &mut InboundRequest,
 ) -> impl Future<Output = Outcome> {
     async move {
+        ctx.telemetry.begin_app_call(head, ctx.moment);
+        let mut delivery = new_delivery(ctx, head, request);
+        let mut take_body =
+            |ctx: &mut RequestContext<'_>| ctx.telemetry.reads(std::mem::replace(&mut request.body, Body::empty()));
         let RequestContext { sidecar, downstream, .. } = *ctx;
+        if sidecar.options.hold_slot {
+            let body = take_body(ctx);
+            // The detached task may outlive the context, so it needs deadlines of its own.
+            let deadlines = receive::deadlines(sidecar, downstream, request.arrived, request.upload.as_ref());
+            let sending = Box::pin(send_detached(ctx, head.clone(), body, delivery, deadlines));
+            return sending.await;
+        }
         let guard = AbandonGuard { ctx, call: &mut delivery };
         let result = {
-            let sending = pin!(app_exit::send(sidecar, downstream.pool_for(request.headers()), request, guard.call));
+            let sending =
+                pin!(app_exit::send(sidecar, downstream.pool_for(head), head, take_body(guard.ctx), guard.call));
             guard.ctx.within_deadlines(sending).await
         };
         guard.disarm_unless_timed_out(&result);
@@ -81,25 +60,25 @@ fn deliver(
 }
 
 /// Returns the rules for connecting to the app and for retrying this request.
-fn new_delivery(
-    ctx: &RequestContext<'_>,
-    parts: &request::Parts,
-    idempotent: bool,
-    body: &Body,
-    interim: Option<Interim>,
-) -> Delivery {
+#[inline]
+fn new_delivery(ctx: &RequestContext<'_>, head: &RequestHead, request: &mut InboundRequest) -> Delivery {
     let sidecar = ctx.sidecar;
-    let has_body = !body.is_end_stream();
-    let repeat = head::repeat(&parts.method, idempotent, has_body, sidecar.config.compat);
+    let has_body = !request.body.is_end_stream();
+    let repeat = head::repeat(head, has_body, sidecar.config.compat);
     // An offer is handed back instead of waiting for the app, because another pod may be free. After a drain's
     // deadline, the app stops for good.
     let waits_for_app = ctx.offer.is_none() && !sidecar.drain_finished.initialized();
     let connect_retry = match waits_for_app {
         false => Duration::ZERO,
-        true if dismiss::skips_restart(sidecar, ctx.downstream, idempotent) => {
+        true if dismiss::skips_restart(sidecar, ctx.downstream, head.is_idempotent()) => {
             sidecar.config.connect_retry.min(BRIEF_CONNECT_RETRY)
         }
         true => sidecar.config.connect_retry,
+    };
+    // The body is held back until the app sends `100 Continue`, or until the timeout.
+    let hold = match head.has(Name::Expect) {
+        true => Hold::UntilContinueOr(ctx.downstream.worker.wheel().sleep(sidecar.settings.continue_timeout)),
+        false => Hold::No,
     };
     Delivery {
         reuses_unproven: sidecar.settings.reuse_unproven_connections,
@@ -108,7 +87,10 @@ fn new_delivery(
         connect_retry,
         waits_for_backlog: waits_for_app && sidecar.settings.wait_for_backlog,
         is_to_app: true,
-        interim,
+        interim: request.interim.take(),
+        hold,
+        // The wait for a small body does not advance the context's clock.
+        now: request.upload.is_none().then_some(ctx.now),
         ..Delivery::new(repeat)
     }
 }
@@ -118,19 +100,20 @@ fn new_delivery(
 /// The task keeps the slot until the app responds or a deadline passes, and then returns the slot with the outcome.
 async fn send_detached(
     ctx: &mut RequestContext<'_>,
-    request: Request<Body>,
+    mut head: RequestHead,
+    body: Body,
     mut delivery: Delivery,
     mut deadlines: Deadlines,
 ) -> Outcome {
     let sidecar = ctx.sidecar.clone();
     let worker = &ctx.downstream.worker;
-    let pool = ctx.downstream.pool_for(request.headers()).clone();
+    let pool = ctx.downstream.pool_for(&head).clone();
     let mut slot = std::mem::take(&mut ctx.slot);
     let (mut outcome_sender, outcome_receiver) = oneshot::channel();
     worker.spawn(ctx.sidecar.connections.track(async move {
         let mut sending = pin!(async {
             tokio::select! {
-                sent = app_exit::send(&sidecar, &pool, request, &mut delivery) => sent.map_err(Rejection::Upstream),
+                sent = app_exit::send(&sidecar, &pool, &mut head, body, &mut delivery) => sent.map_err(Rejection::Upstream),
                 reason = deadlines.expired() => Err(reason.into()),
                 () = sidecar.connections.stopping() => Err(ReasonCode::Draining.into()),
             }

@@ -13,19 +13,21 @@
 //! - The evidence is forgotten when the app cannot be reached or contradicts it.
 
 use crate::sidecar::Sidecar;
-use http::header::{CONTENT_LENGTH, UPGRADE};
-use http::{Method, Request, Response, StatusCode, Version, request};
+use http::{Method, StatusCode, Version};
 use http_proxy::body::Body;
-use http_proxy::body::replay::ReplayBody;
+use http_proxy::body::request::RequestBody;
 use http_proxy::client::delivery::Delivery;
 use http_proxy::client::{AppProtocol, Greeting, Pool, Received, SendError};
 use http_proxy::message::grpc_status::{self, Rpc};
-use http_proxy::message::target;
+use http_proxy::message::name::Name;
+use http_proxy::message::request::RequestHead;
+use http_proxy::message::response::Reply;
 use http_proxy::protocol::cause::Cause;
 use http_proxy::protocol::h1::Break;
 use hyper::body::Body as _;
 use parking_lot::Mutex;
 use policy::admission::retry::{Attempts, Repeat};
+use std::future::Future;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
@@ -45,7 +47,7 @@ const NOT_GRPC: StatusCode = StatusCode::UNSUPPORTED_MEDIA_TYPE;
 /// How long an app may take for a request that tests a version.
 const TRIAL_TIMEOUT: Duration = Duration::from_secs(2);
 
-pub(super) type SendResult = Result<Response<Received>, SendError>;
+pub(super) type SendResult = Result<Reply<Received>, SendError>;
 
 /// What the sidecar has learned about the HTTP versions of its app.
 #[derive(Debug, Default)]
@@ -76,61 +78,80 @@ impl Evidence {
 }
 
 /// Sends the request to the app.
-pub(crate) async fn send(
+#[inline(always)]
+pub(crate) fn send(
     sidecar: &Sidecar,
     pool: &Pool,
-    request: Request<Body>,
+    head: &mut RequestHead,
+    body: Body,
     delivery: &mut Delivery,
-) -> SendResult {
-    let (mut parts, body) = request.into_parts();
-    let evidence = &sidecar.app_version.evidence;
-    let known = *evidence.lock();
-    let is_upgrade = is_upgrade(&parts);
-    let came_by_http2 = parts.version == Version::HTTP_2;
+) -> impl Future<Output = SendResult> {
+    let known = *sidecar.app_version.evidence.lock();
+    let is_upgrade = is_upgrade(head);
+    let came_by_http2 = head.version == Version::HTTP_2;
     let is_auto = sidecar.options.app_protocol == AppProtocol::Auto;
     let keeps_version = !sidecar.settings.prefer_http1 || sidecar.options.has_h2c_port;
-    let is_stream =
-        came_by_http2 && (keeps_version || matches!(Rpc::of(&parts.headers), Some(Rpc::Grpc | Rpc::Connect)));
-    let is_upload = came_by_http2 && is_auto && !is_stream && is_upload(&parts, &body, delivery, &known);
-    let wants_http2 = is_stream || is_upload;
-    let use_http2 = match should_use_http2(sidecar.options.app_protocol, &known, is_upgrade, wants_http2) {
-        Some(use_http2) => use_http2,
-        // If the probe is inconclusive, HTTP/1 is the safe guess, because a wrong guess is noticed and retried. A gRPC
-        // call is the exception, since it cannot work over HTTP/1.
-        None => Box::pin(probe_http2(sidecar, pool)).await.unwrap_or_else(|| grpc_status::is_call(&parts.headers)),
-    };
-    if use_http2 != came_by_http2 {
-        target::in_version(&mut parts, if use_http2 { Version::HTTP_2 } else { Version::HTTP_11 });
+    let is_stream = came_by_http2 && (keeps_version || matches!(Rpc::of(head), Some(Rpc::Grpc | Rpc::Connect)));
+    let is_upload = came_by_http2 && is_auto && !is_stream && is_upload(head, &body, delivery, &known);
+    let use_http2 = should_use_http2(sidecar.options.app_protocol, &known, is_upgrade, is_stream || is_upload);
+    let Evidence { http1, http2_uploads, .. } = known;
+    // Each rare step is boxed, so that it does not enlarge every request's future.
+    async move {
+        let use_http2 = match use_http2 {
+            Some(use_http2) => use_http2,
+            None => {
+                delivery.now = None;
+                // If the probe is inconclusive, HTTP/1 is the safe guess, because a wrong guess is noticed and retried.
+                // A gRPC call is the exception, since it cannot work over HTTP/1.
+                Box::pin(probe_http2(sidecar, pool)).await.unwrap_or_else(|| grpc_status::is_call(head))
+            }
+        };
+        head.translate(if use_http2 { Version::HTTP_2 } else { Version::HTTP_11 });
+        let may_switch_to_http2 = !use_http2 && !is_upgrade && is_auto;
+        let is_guess = may_switch_to_http2 && http1.is_none();
+        delivery.is_exclusive = is_upload && use_http2 && !delivery.has_login;
+        let result = if is_guess {
+            Box::pin(try_http1(sidecar, pool, Guess::new(head, body, delivery), came_by_http2, delivery)).await
+        } else if delivery.is_exclusive && http2_uploads.is_none() {
+            Box::pin(try_http2(sidecar, pool, Guess::new(head, body, delivery), delivery)).await
+        } else {
+            pool.forward(sidecar.app.get(), head, body, delivery).await
+        };
+        let recovering = match result {
+            Ok(reply) => return Ok(reply),
+            // `try_http1` has already recorded what a guess showed, and an upgrade uses HTTP/1 whatever the evidence says.
+            Err(error) => {
+                Box::pin(recover(sidecar, pool, head, delivery, error, may_switch_to_http2, !is_guess && !is_upgrade))
+            }
+        };
+        recovering.await
     }
+}
 
-    let may_switch_to_http2 = !use_http2 && !is_upgrade && is_auto;
-    let is_guess = may_switch_to_http2 && known.http1.is_none();
-    delivery.is_exclusive = is_upload && use_http2 && !delivery.has_login;
-    let result = if is_guess {
-        Box::pin(try_http1(sidecar, pool, Request::from_parts(parts, body), came_by_http2, delivery)).await
-    } else if delivery.is_exclusive && known.http2_uploads.is_none() {
-        Box::pin(try_http2(sidecar, pool, Request::from_parts(parts, body), delivery)).await
-    } else {
-        pool.deliver(sidecar.app.get(), Request::from_parts(parts, body), delivery).await
-    };
-    if result.is_ok() {
-        return result;
-    }
-    let result = match result {
+/// Learns from an error, and sends the request again if only its version was wrong. `followed_evidence` is false if
+/// something else has chosen the version.
+async fn recover(
+    sidecar: &Sidecar,
+    pool: &Pool,
+    head: &mut RequestHead,
+    delivery: &mut Delivery,
+    error: SendError,
+    may_switch_to_http2: bool,
+    followed_evidence: bool,
+) -> SendResult {
+    let evidence = &sidecar.app_version.evidence;
+    let result = match error {
         // An HTTP/2 app has replaced an app that spoke HTTP/1. Only a request without a body gets this error, so its
         // head is enough to send it again.
-        Err(SendError::OtherVersion { mut head }) if may_switch_to_http2 => {
+        SendError::OtherVersion if may_switch_to_http2 => {
             *evidence.lock() = Evidence::http2_only();
-            target::in_version(&mut head, Version::HTTP_2);
-            Box::pin(pool.deliver(sidecar.app.get(), Request::from_parts(*head, Body::empty()), delivery)).await
+            head.translate(Version::HTTP_2);
+            pool.forward(sidecar.app.get(), head, Body::empty(), delivery).await
         }
-        result => result,
+        error => Err(error),
     };
-
     let is_unreachable = matches!(result, Err(SendError::NotSent { .. }));
-    // `try_http1` has already recorded what a guess showed, and an upgrade uses HTTP/1 whatever the evidence says.
-    let contradicts_evidence = !is_guess && !is_upgrade && is_wrong_version(&result);
-    if is_unreachable || contradicts_evidence {
+    if is_unreachable || (followed_evidence && is_wrong_version(&result)) {
         // The app is gone or has been replaced, and its successor may speak another version.
         *evidence.lock() = Evidence::default();
     }
@@ -142,12 +163,12 @@ pub(crate) async fn send(
 
 /// Returns whether an HTTP/2 client's request is an upload that should keep its version, although HTTP/1 may serve.
 #[inline]
-fn is_upload(parts: &request::Parts, body: &Body, delivery: &Delivery, known: &Evidence) -> bool {
+fn is_upload(head: &RequestHead, body: &Body, delivery: &Delivery, known: &Evidence) -> bool {
     if body.is_end_stream() || known.http1 == Some(false) || known.http2_uploads == Some(false) {
         return false;
     }
     // A login holds for one connection, so all its requests must use the same version.
-    !parts.headers.contains_key(CONTENT_LENGTH) || (!delivery.has_login && body.is_arriving_by_http2())
+    !head.has(Name::ContentLength) || (!delivery.has_login && body.is_arriving_by_http2())
 }
 
 /// Returns whether to send a request in HTTP/2, or `None` if the app must be probed first.
@@ -182,12 +203,13 @@ pub(super) fn not_sent(cause: Cause, earlier_attempts: Attempts) -> SendError {
 
 /// Returns whether the request upgrades to another protocol, such as a websocket. An offer of `h2c`, which
 /// only strict mode forwards, does not count.
-fn is_upgrade(parts: &request::Parts) -> bool {
-    parts.headers.get(UPGRADE).is_some_and(|protocol| !protocol.as_bytes().eq_ignore_ascii_case(b"h2c"))
+#[inline]
+fn is_upgrade(head: &RequestHead) -> bool {
+    head.get(Name::Upgrade).is_some_and(|protocol| !protocol.eq_ignore_ascii_case(b"h2c"))
 }
 
 fn is_wrong_version(result: &SendResult) -> bool {
-    matches!(result, Err(SendError::OtherVersion { .. } | SendError::Broken { at: Break::Version, .. }))
+    matches!(result, Err(SendError::OtherVersion | SendError::Broken { at: Break::Version, .. }))
 }
 
 /// Probes whether the app speaks HTTP/2. Returns `None` if the probe is inconclusive, or if it is too early for
@@ -223,23 +245,22 @@ async fn probe_http2(sidecar: &Sidecar, pool: &Pool) -> Option<bool> {
 async fn try_http1(
     sidecar: &Sidecar,
     pool: &Pool,
-    request: Request<Body>,
+    mut guess: Guess<'_>,
     came_by_http2: bool,
     delivery: &mut Delivery,
 ) -> SendResult {
     let evidence = &sidecar.app_version.evidence;
-    let guess = Guess::new(request, delivery);
     let began = Instant::now();
     let result = guess.send(sidecar, pool, delivery).await;
     let was_cut_off = was_cut_off(&result);
-    let status = result.as_ref().ok().map(Response::status);
+    let status = result.as_ref().ok().map(|reply| reply.head.status());
     let prefers_http1 = sidecar.settings.prefer_http1;
     let may_be_refusal = prefers_http1 && status.map_or(was_cut_off, |status| REFUSALS.contains(&status.as_u16()));
     if status.is_some() && !may_be_refusal {
         evidence.lock().http1 = Some(true);
     } else if is_wrong_version(&result)
         || (was_cut_off && rejects_http1(sidecar, pool, began.elapsed()).await)
-        || (may_be_refusal && came_by_http2 && refuses_http1(sidecar, pool, &guess.parts, status).await)
+        || (may_be_refusal && came_by_http2 && refuses_http1(sidecar, pool, guess.head, status).await)
     {
         // The first attempt may still be reading the body.
         drop(result);
@@ -250,11 +271,10 @@ async fn try_http1(
 }
 
 /// Sends an upload in HTTP/2, and again in HTTP/1 if the app turns out to keep HTTP/2 for gRPC, as etcd does.
-async fn try_http2(sidecar: &Sidecar, pool: &Pool, request: Request<Body>, delivery: &mut Delivery) -> SendResult {
+async fn try_http2(sidecar: &Sidecar, pool: &Pool, mut guess: Guess<'_>, delivery: &mut Delivery) -> SendResult {
     let evidence = &sidecar.app_version.evidence;
-    let guess = Guess::new(request, delivery);
     let result = guess.send(sidecar, pool, delivery).await;
-    let status = result.as_ref().ok().map(Response::status);
+    let status = result.as_ref().ok().map(|reply| reply.head.status());
     if status.is_some_and(|status| status != NOT_GRPC) {
         evidence.lock().http2_uploads = Some(true);
         return result;
@@ -263,7 +283,7 @@ async fn try_http2(sidecar: &Sidecar, pool: &Pool, request: Request<Body>, deliv
         return result;
     }
     // As in `refuses_http1`, the version is to blame only if a harmless request fares the same.
-    let Some((in_http1, in_http2)) = trials(sidecar, pool, &guess.parts).await else { return result };
+    let Some((in_http1, in_http2)) = trials(sidecar, pool, guess.head).await else { return result };
     if in_http2.is_some() && in_http2 != status {
         evidence.lock().http2_uploads = Some(true);
     }
@@ -276,21 +296,19 @@ async fn try_http2(sidecar: &Sidecar, pool: &Pool, request: Request<Body>, deliv
 }
 
 /// A request whose version may be wrong. Its body is buffered until this is dropped.
-struct Guess {
-    parts: request::Parts,
-    body: Option<ReplayBody>,
+struct Guess<'h> {
+    head: &'h mut RequestHead,
+    body: RequestBody,
     earlier_attempts: Attempts,
 }
 
-impl Guess {
-    fn new(request: Request<Body>, delivery: &Delivery) -> Guess {
-        let (parts, body) = request.into_parts();
-        Guess { parts, body: ReplayBody::for_retry(body, UNPROVEN_BYTES_MAX), earlier_attempts: delivery.attempts }
+impl<'h> Guess<'h> {
+    fn new(head: &'h mut RequestHead, body: Body, delivery: &Delivery) -> Guess<'h> {
+        Guess { head, body: RequestBody::for_retry(body, |_| UNPROVEN_BYTES_MAX), earlier_attempts: delivery.attempts }
     }
 
-    async fn send(&self, sidecar: &Sidecar, pool: &Pool, delivery: &mut Delivery) -> SendResult {
-        let request = Request::from_parts(self.parts.clone(), Body::rewound(self.body.as_ref()));
-        pool.deliver(sidecar.app.get(), request, delivery).await
+    async fn send(&mut self, sidecar: &Sidecar, pool: &Pool, delivery: &mut Delivery) -> SendResult {
+        pool.forward(sidecar.app.get(), self.head, self.body.rewound(), delivery).await
     }
 
     /// Sends the request in the other version, after the app has refused the first.
@@ -301,21 +319,22 @@ impl Guess {
         version: Version,
         delivery: &mut Delivery,
     ) -> SendResult {
-        if self.body.as_ref().is_some_and(|body| !body.can_be_sent_again()) {
+        if !self.body.is_buffered() {
             // The app has not processed the request, but the body is no longer wholly in the buffer.
             return Err(SendError::unprocessed());
         }
-        target::in_version(&mut self.parts, version);
+        self.head.translate(version);
+        delivery.now = None;
         // The attempts in the wrong version do not count, because the app cannot have read them.
         delivery.attempts = self.earlier_attempts;
         self.send(sidecar, pool, delivery).await
     }
 }
 
-impl Drop for Guess {
+impl Drop for Guess<'_> {
     fn drop(&mut self) {
         // No retry follows, so the body need not be buffered any longer.
-        self.body.iter().for_each(ReplayBody::commit);
+        self.body.commit();
     }
 }
 
@@ -341,7 +360,7 @@ async fn rejects_http1(sidecar: &Sidecar, pool: &Pool, time_to_close: Duration) 
 ///
 /// The app may also have refused the request itself, which must then not run twice. So the version is to blame only if
 /// a harmless request fares the same in HTTP/1, and differently in HTTP/2.
-async fn refuses_http1(sidecar: &Sidecar, pool: &Pool, refused: &request::Parts, status: Option<StatusCode>) -> bool {
+async fn refuses_http1(sidecar: &Sidecar, pool: &Pool, refused: &RequestHead, status: Option<StatusCode>) -> bool {
     if probe_http2(sidecar, pool).await != Some(true) {
         return false;
     }
@@ -359,7 +378,7 @@ async fn refuses_http1(sidecar: &Sidecar, pool: &Pool, refused: &request::Parts,
 async fn trials(
     sidecar: &Sidecar,
     pool: &Pool,
-    original: &request::Parts,
+    original: &RequestHead,
 ) -> Option<(Option<StatusCode>, Option<StatusCode>)> {
     let both = async {
         let in_http1 = trial(sidecar, pool, original, Version::HTTP_11).await;
@@ -370,13 +389,12 @@ async fn trials(
 }
 
 /// Sends `OPTIONS /` with the host of `original`, and returns the status.
-async fn trial(sidecar: &Sidecar, pool: &Pool, original: &request::Parts, version: Version) -> Option<StatusCode> {
-    let (mut parts, body) = Request::new(Body::empty()).into_parts();
-    parts.method = Method::OPTIONS;
-    parts.version = version;
-    target::to_host(&mut parts, target::host_of(original)?);
+async fn trial(sidecar: &Sidecar, pool: &Pool, original: &RequestHead, version: Version) -> Option<StatusCode> {
+    let mut head = RequestHead::new(Method::OPTIONS, "/");
+    head.version = version;
+    head.address(original.host_bytes());
     // An app may choose its server for a connection by the first request, so gRPC's connections are left alone.
     let mut delivery = Delivery { is_to_app: true, is_exclusive: true, ..Delivery::new(Repeat::AfterReuse) };
-    let response = pool.deliver(sidecar.app.get(), Request::from_parts(parts, body), &mut delivery).await;
-    Some(response.ok()?.status())
+    let reply = pool.forward(sidecar.app.get(), &mut head, Body::empty(), &mut delivery).await;
+    Some(reply.ok()?.head.status())
 }

@@ -88,7 +88,7 @@ async fn entries(variables: &[(&str, &str)], timeout: Option<Duration>, total: D
     let ingress = Ingress::start(&file, variables).await;
     let all = [ingress.http, ingress.second, sidecar(0, timeout, total).await];
     for to in all {
-        // This also leaves a pooled connection, which the fast path needs.
+        // This also leaves a pooled connection.
         assert_eq!(h1::fetch(to, tests::support::GET.as_bytes()).await.unwrap().status, 200);
     }
     (ingress, all)

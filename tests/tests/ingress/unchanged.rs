@@ -41,7 +41,7 @@ fn message(start: String, mut fields: Vec<(String, String)>, body: Vec<u8>) -> M
     (start, fields, body)
 }
 
-/// The headers and the body. A third of the messages have a header that only the general path reads.
+/// The headers and the body. A third of the messages have a hop-by-hop header.
 fn rest(random: &mut Rng) -> String {
     let mut text = if random.u8(..3) == 0 { "x.general: 1\r\n".to_owned() } else { String::new() };
     for _ in 0..random.usize(..8) {

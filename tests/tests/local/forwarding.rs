@@ -3,7 +3,7 @@
 use crate::support::run;
 use tests::support::wire::h1;
 
-/// Responds with the request's head, and keeps the connection so that the fast path is used.
+/// Responds with the request's head, and keeps the connection.
 const ECHO: &str = r#"
 server = listen()
 while True:

@@ -2,14 +2,19 @@
 
 use crate::support::{Client, Proxies};
 use http_proxy::body::Body;
+use http_proxy::body::incoming::Incoming;
+use http_proxy::message::request::RequestHead;
 use http_proxy::protocol::websocket::GOING_AWAY;
-use http_proxy::server::serve::{Port, Settings, serve_port};
+use http_proxy::server::downstream::Downstream;
+use http_proxy::server::handled::Handled;
+use http_proxy::server::serve::{Port, PortService, Settings, serve_requests};
 use http_proxy::server::worker::{Worker, Workers};
 use model::compat::Compat;
 use queue_proxy::Readiness;
 use runtime::net::fds::Budget;
 use runtime::shutdown::Shutdown;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 use tests::support::wire::h1::{self, Conn};
 use tests::support::*;
@@ -169,9 +174,18 @@ async fn a_lingering_port_serves_its_backlog_and_then_closes_idle_connections() 
     let workers = Workers::only(Worker::here(&shutdown, Budget::unlimited()));
     shutdown.drain();
     let port = Port::from(listener).lingering(Duration::from_secs(4));
-    serve_port(port, workers, Settings::default(), shutdown, |_, _| async { http::Response::new(Body::empty()) }).await;
+    serve_requests(port, workers, Settings::default(), shutdown, Empty).await;
     assert!(timeout(Duration::from_millis(700), late.more()).await.is_err(), "the connection stays open");
     late.send(GET.as_bytes()).await.unwrap();
     assert_eq!(late.response().await.unwrap().field("connection"), "close");
     assert_eq!(idle.more().await.unwrap(), 0);
+}
+
+/// Responds without a body.
+struct Empty;
+
+impl PortService for Empty {
+    fn handle(&self, _: &Arc<Downstream>, _: RequestHead, _: Incoming) -> impl Future<Output = Handled> + use<> {
+        std::future::ready(Handled::Reply(http::Response::new(Body::empty()).into()))
+    }
 }

@@ -27,7 +27,7 @@ struct Generated {
 
 impl Generated {
     fn new(random: &mut Rng, http2: bool) -> Generated {
-        // Around the sizes that the fast path and the buffer for retries take, and within the first window.
+        // Around the sizes that the buffer for retries takes, and within the first window.
         let length = random.choice([0, 1, 200, 16_383, 16_385, 60_000]).unwrap();
         let (sized, invalid) = (random.bool(), random.u8(..) < 50);
         let mut request = Generated {
@@ -56,7 +56,7 @@ impl Generated {
     fn encode_http1<'b>(&mut self, sized: bool, pieces: impl Iterator<Item = &'b [u8]>, random: &mut Rng) {
         let framing =
             if sized { format!("content-length: {}", self.body.len()) } else { "transfer-encoding: chunked".into() };
-        // `TE` keeps a request off the fast path.
+        // `TE` makes the proxy rewrite the hop-by-hop headers.
         let general = if random.bool() { "te: trailers\r\n" } else { "" };
         self.push(
             format!("{} {} HTTP/1.1\r\nhost: a\r\n{general}{framing}\r\n\r\n", self.method, self.target).as_bytes(),

@@ -121,7 +121,6 @@ async fn an_idempotency_key_allows_a_retry_after_a_stale_connection() {
     });
     let proxies = Proxies::start(app.await).await;
     let mut client = Conn::open(proxies.sidecar.address).await.unwrap();
-    // `TE` takes a request off the fast path.
     for header in ["a: b", "Idempotency-Key: k", "te: trailers\r\nx-idempotency-key: k"] {
         client
             .send(format!("POST / HTTP/1.1\r\nhost: a\r\n{header}\r\ncontent-length: 0\r\n\r\n").as_bytes())

@@ -26,7 +26,7 @@ const CALLS: [(Version, &str); 5] = [
 
 /// Opens a stream, and reads its first data.
 async fn open(channel: &Channel, path: &str, media_type: &str) -> Incoming {
-    // This leaves a pooled connection, which the fast path needs.
+    // This leaves a pooled connection.
     let first = channel.post("/digest", "text/plain", || channel::full(MESSAGE)).await.unwrap();
     channel::rest(first.into_body()).await.unwrap();
     let mut body = channel.post(path, media_type, || channel::full(MESSAGE)).await.unwrap().into_body();
@@ -85,7 +85,7 @@ async fn an_activators_drain_ends_its_endless_streams_and_lets_the_response_to_a
         }
         let answer = open(&Channel::new(setup.address, Version::HTTP_11), "/quiet", "text/event-stream").await;
         let mut event_streams = Vec::new();
-        // `TE` keeps a request off the fast path.
+        // `TE` makes the proxy rewrite the hop-by-hop headers.
         for more in ["", "te: trailers\r\n"] {
             let head = format!("GET /quiet HTTP/1.1\r\nhost: {WEB}\r\ncontent-type: text/event-stream\r\n{more}\r\n");
             let mut stream = send(setup.address, &head).await;

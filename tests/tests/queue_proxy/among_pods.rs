@@ -206,7 +206,7 @@ async fn with_pass_the_app_gets_a_trusted_callers_header_unchanged_on_every_path
     ] {
         let variables = [("ZEROSCALE_FORWARDED_FOR", mode), ("ZEROSCALE_TRUSTED_PROXIES", trusted)];
         let sidecar = SidecarProcess::start(app.address, &variables);
-        // The second takes the fast path, and `TE` keeps the third off it.
+        // The second finds a pooled connection, and the third has a hop-by-hop header.
         for more in ["", "", "te: trailers\r\n"] {
             assert_ok(&mut send(sidecar.main, &format!("GET / HTTP/1.1\r\nhost: a\r\n{given}{more}\r\n")).await).await;
             let head = app.take_heads().pop().unwrap().to_lowercase();

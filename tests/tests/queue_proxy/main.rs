@@ -6,7 +6,7 @@ mod apps;
 mod cluster;
 mod drain;
 mod early_answer;
-mod fast_path;
+mod exchanges;
 mod floods;
 mod grpc;
 mod handback;

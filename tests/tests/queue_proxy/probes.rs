@@ -69,7 +69,7 @@ async fn internal_headers_and_the_drain_hook_need_their_own_secrets() {
     let program = SidecarProcess::start(seen.address, &secrets);
     for secret in ["", "pee", "peer2", "drain", "peer"] {
         let line = if secret.is_empty() { String::new() } else { format!("x-zeroscale-secret: {secret}\r\n") };
-        // `te` takes the general path.
+        // `TE` makes the proxy rewrite the hop-by-hop headers.
         for other in ["", "", "te: trailers\r\n"] {
             let internal = "k-proxy-request: activator\r\nk-original-host: original\r\n";
             let request = format!("GET / HTTP/1.1\r\nhost: a\r\n{internal}{line}{other}\r\n");

@@ -26,7 +26,7 @@ async fn post_on_a_new_connection(client: &mut Conn, headers: &str, served: &mut
 /// The test closes the app's connections itself, so a busy host can only make a connection older.
 #[tokio::test]
 async fn a_post_avoids_a_connection_that_the_app_may_be_about_to_close() {
-    // `TE` takes a request off the fast path.
+    // `TE` makes the proxy rewrite the hop-by-hop headers.
     for headers in ["", "te: trailers\r\n"] {
         let (sender, mut served) = mpsc::channel(1);
         let app = listen(move |stream| {

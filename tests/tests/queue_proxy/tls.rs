@@ -69,7 +69,7 @@ async fn a_long_response_is_not_spliced_past_the_encryption() {
     let mounted = Mounted::new().unwrap();
     let (_program, port) = started(&mounted).await;
     let mut stream = client(port, &mounted.trust, &[]).await.unwrap();
-    // The short way needs a connection to the app that is kept.
+    // This leaves a pooled connection to the app.
     ask(&mut stream, GET.as_bytes(), 1).await;
     let seen =
         ask(&mut stream, format!("GET /bytes/{LONG_BYTES} HTTP/1.1\r\nhost: a\r\n\r\n{GET}").as_bytes(), 1).await;

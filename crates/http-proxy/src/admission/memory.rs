@@ -148,7 +148,7 @@ impl Drop for ReadAhead {
 }
 
 /// Pays for keeping more of a request body than a held request may. That only saves time, so it yields to all other
-/// uses of memory. It is not a [`Charge`], because every request has room for one.
+/// uses of memory.
 pub(crate) struct KeptBody(NonZeroU32);
 
 impl KeptBody {
@@ -204,16 +204,16 @@ pub(crate) fn own_response(body: Bytes) -> Option<Bytes> {
 }
 
 /// The memory of a parsed head with `length` bytes on the wire.
-pub(crate) fn of_head(length: usize, fields: usize) -> usize {
+pub fn of_head(length: usize, fields: usize) -> usize {
     length + fields * FIELD_BYTES
 }
 
-/// The memory of parsed headers or trailers.
-pub fn of_fields(fields: &HeaderMap) -> usize {
+/// The memory of parsed trailers.
+pub(crate) fn of_fields(fields: &HeaderMap) -> usize {
     of_head(fields.iter().map(|(name, value)| name.as_str().len() + value.len()).sum(), fields.len())
 }
 
-/// Pays for a large head. As a request extension, it lasts as long as the head.
+/// Pays for a large head, which keeps it.
 #[derive(Clone, Debug)]
 pub(crate) struct HeadCharge(#[expect(dead_code, reason = "held for its drop")] Arc<Charge<&'static Budget>>);
 

@@ -3,6 +3,7 @@
 use crate::body::upload::Upload;
 use crate::message::reason_code::ReasonCode;
 use crate::scheduling::wheel::{Sleep, Wheel};
+use crate::server::downstream::Downstream;
 use model::revision::Timeouts;
 use std::future::Future;
 use std::pin::Pin;
@@ -48,9 +49,16 @@ impl Deadlines {
         Deadlines::with(None, wheel, timeouts, began)
     }
 
-    /// Reuses the timer of the task's previous request. It is still registered, usually for an
+    /// [`Deadlines::since`] with the timer of the client's previous request. That is still registered, usually for an
     /// early enough time.
-    pub(crate) fn with(timer: Option<Box<Sleep>>, wheel: &Wheel, timeouts: &Timeouts, began: Instant) -> Deadlines {
+    #[doc(hidden)]
+    #[inline]
+    pub fn for_client(client: &Downstream, timeouts: &Timeouts, began: Instant) -> Deadlines {
+        Deadlines::with(client.take_timer(), client.worker.wheel(), timeouts, began)
+    }
+
+    #[inline]
+    fn with(timer: Option<Box<Sleep>>, wheel: &Wheel, timeouts: &Timeouts, began: Instant) -> Deadlines {
         let total = began + timeouts.total;
         Deadlines {
             total,

@@ -1,5 +1,6 @@
 //! A request body, in either HTTP version.
 
+use super::replay::PREFIX_BYTES_MAX;
 use crate::body::BodyError;
 use crate::protocol::h1;
 use crate::protocol::http2;
@@ -30,7 +31,19 @@ impl Incoming {
         }
     }
 
+    /// Takes a short body that has arrived with its head.
+    #[inline]
+    pub(super) fn take_arrived(&mut self) -> Option<Bytes> {
+        match self {
+            Incoming::Http1(body) => body.take_arrived(PREFIX_BYTES_MAX),
+            Incoming::Http2(body) => body.take_arrived(),
+            #[cfg(feature = "hyper-http1")]
+            Incoming::Hyper(requested) => match requested.never {},
+        }
+    }
+
     /// A sender of 1xx responses.
+    #[inline]
     pub fn interim(&self) -> Option<h1::Interim> {
         match self {
             Incoming::Http1(body) => Some(body.interim()),
@@ -64,6 +77,7 @@ impl HttpBody for Incoming {
         }
     }
 
+    #[inline]
     fn is_end_stream(&self) -> bool {
         match self {
             Incoming::Http1(body) => body.is_end_stream(),
@@ -73,6 +87,7 @@ impl HttpBody for Incoming {
         }
     }
 
+    #[inline]
     fn size_hint(&self) -> SizeHint {
         match self {
             Incoming::Http1(body) => body.size_hint(),

@@ -59,6 +59,56 @@ impl<A: Meter, B: Meter + ?Sized> Meter for (A, Option<Box<B>>) {
     }
 }
 
+/// Two meters, which are told in this order.
+pub struct Both<A, B>(pub A, pub B);
+
+impl<A: Meter, B: Meter> Meter for Both<A, B> {
+    #[inline]
+    fn passed(&mut self, bytes: usize) {
+        self.0.passed(bytes);
+        self.1.passed(bytes);
+    }
+
+    fn trailers(&mut self, fields: &HeaderMap) {
+        self.0.trailers(fields);
+        self.1.trailers(fields);
+    }
+
+    fn stalled(&mut self) {
+        self.0.stalled();
+        self.1.stalled();
+    }
+
+    #[inline]
+    fn ended(&mut self, how: Ended, at: Instant) {
+        self.0.ended(how, at);
+        self.1.ended(how, at);
+    }
+}
+
+/// The meter is dropped when the body ends.
+impl<M: Meter> Meter for Option<M> {
+    #[inline]
+    fn passed(&mut self, bytes: usize) {
+        self.iter_mut().for_each(|meter| meter.passed(bytes));
+    }
+
+    fn trailers(&mut self, fields: &HeaderMap) {
+        self.iter_mut().for_each(|meter| meter.trailers(fields));
+    }
+
+    fn stalled(&mut self) {
+        self.iter_mut().for_each(Meter::stalled);
+    }
+
+    #[inline]
+    fn ended(&mut self, how: Ended, at: Instant) {
+        if let Some(mut meter) = self.take() {
+            meter.ended(how, at);
+        }
+    }
+}
+
 /// A stream that is cut after a long wait has wasted its slot, just as a response that never began has.
 impl Meter for Box<WaitingClient> {
     fn passed(&mut self, _: usize) {}

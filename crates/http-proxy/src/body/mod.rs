@@ -1,36 +1,32 @@
 //! One body type for all requests and responses, with timeouts, metering and replay.
 
-mod carried;
 pub mod deadline;
 pub mod held;
 pub mod incoming;
 pub mod meter;
 pub mod quiet;
 pub mod replay;
+pub mod request;
 pub mod rpc;
+pub mod transfer;
 pub mod upload;
 
 use crate::admission::memory;
-use crate::body::carried::Carried;
-use crate::body::deadline::Deadlines;
 use crate::body::incoming::Incoming;
 use crate::body::meter::{Ended, Meter, Metered};
 use crate::body::replay::{ReplayBody, View};
-use crate::body::rpc::RpcStream;
 use crate::body::upload::Watched;
-use crate::client::Received;
 use crate::protocol::h1;
 use crate::protocol::http2;
 use crate::released::reason::Reason;
 use crate::server::blocked_write::{BlockedWrite, Progress};
 use crate::server::downstream::{Busy, Downstream};
-use crate::server::graceful_close::Leave;
 use bytes::Bytes;
 use http_body::{Body as HttpBody, Frame, SizeHint};
 use std::any::Any;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::task::{Context, Poll};
+use transfer::UpstreamBody;
 
 /// A value that is dropped when a body ends, such as a slot.
 pub type Guard = Box<dyn Any + Send>;
@@ -66,17 +62,43 @@ pub struct Body {
 enum Kind {
     Empty,
     Full(Option<Bytes>),
-    Incoming(Incoming),
+    /// A request body that has arrived, although its sender has declared no length.
+    Unsized(Option<Bytes>),
+    Incoming(Box<Incoming>),
     Upload(Box<Watched>),
     Replay(View),
-    Carried(Arc<Carried>),
+    Upstream(Box<dyn UpstreamBody>),
 }
 
 impl Body {
+    #[inline]
     fn of(kind: Kind) -> Body {
         Body { kind, busy: None, meter: Metered::default() }
     }
 
+    #[inline]
+    pub(crate) fn upstream(body: Box<dyn UpstreamBody>) -> Body {
+        Body::of(Kind::Upstream(body))
+    }
+
+    /// A request body that has arrived whole.
+    #[inline]
+    fn arrived(bytes: Bytes, is_sized: bool) -> Body {
+        Body::of(if is_sized { Kind::Full(Some(bytes)) } else { Kind::Unsized(Some(bytes)) })
+    }
+
+    /// The length of a body that is wholly in memory.
+    #[doc(hidden)]
+    #[inline]
+    pub fn arrived_bytes(&self) -> Option<usize> {
+        match &self.kind {
+            Kind::Empty => Some(0),
+            Kind::Full(bytes) | Kind::Unsized(bytes) => Some(bytes.as_ref().map_or(0, Bytes::len)),
+            _ => None,
+        }
+    }
+
+    #[inline]
     pub(crate) fn keeping(mut self, busy: Option<Busy>) -> Body {
         self.busy = busy;
         self
@@ -97,18 +119,15 @@ impl Body {
     #[inline]
     fn end(&self) -> Option<Ended> {
         match &self.kind {
-            Kind::Carried(carried) => carried.end(),
+            Kind::Upstream(body) => body.ended().filter(|_| body.is_end_stream()),
             _ => self.is_end_stream().then_some(Ended::Whole),
         }
     }
 
     /// The outcome to report when the body is dropped.
     fn left(&self) -> Ended {
-        let cut = if let Kind::Carried(carried) = &self.kind { carried.cut() } else { None };
-        match cut {
-            Some(reason) => Ended::Limit(Reason::from_timeout(reason)),
-            None => self.end().unwrap_or(Ended::Left),
-        }
+        let ended = if let Kind::Upstream(body) = &self.kind { body.ended() } else { self.end() };
+        ended.unwrap_or(Ended::Left)
     }
 
     /// Called instead of polling the body while its last frame cannot be written. Ready when the
@@ -120,20 +139,31 @@ impl Body {
         cx: &mut Context<'_>,
     ) -> Poll<()> {
         let client = self.busy.as_ref().map(|busy| &*busy.0);
-        if let (Kind::Carried(carried), Some(client)) = (&self.kind, client)
-            && carried.poll_cut(cx).is_ready()
+        if let Kind::Upstream(body) = &mut self.kind
+            && body.poll_cut(cx).is_ready()
         {
-            return write.poll_overdue(client, cx);
+            return client.map_or(Poll::Ready(()), |client| write.poll_overdue(client, cx));
         }
         std::task::ready!(write.poll_stalled(client, progress, cx));
         self.meter.stalled();
+        if let Kind::Upstream(body) = &mut self.kind {
+            body.stalled();
+        }
         Poll::Ready(())
     }
 
     /// On a response that waits for its client's window: keeps the request body moving, which the app may wait for.
-    pub(crate) fn send_request_body(&self, cx: &mut Context<'_>) {
-        if let Kind::Carried(carried) = &self.kind {
-            carried.send_request_body(cx);
+    pub(crate) fn send_request_body(&mut self, cx: &mut Context<'_>) {
+        if let Kind::Upstream(body) = &mut self.kind {
+            body.send_request_body(cx);
+        }
+    }
+
+    /// See [`h1::Handler::splice`].
+    pub(crate) fn splice(&mut self, bytes_max: u64) -> Option<h1::Spliced> {
+        match &mut self.kind {
+            Kind::Upstream(body) if !self.meter.is_there() => body.splice(bytes_max),
+            _ => None,
         }
     }
 
@@ -160,12 +190,16 @@ impl Body {
         !client.has_several_requests() || self.charge_if_in_memory()
     }
 
+    #[inline]
     pub fn empty() -> Body {
         Body::of(Kind::Empty)
     }
 
     /// Drops the content but keeps the meter.
     pub(crate) fn emptied(mut self) -> Body {
+        if let Kind::Upstream(body) = &mut self.kind {
+            body.discard();
+        }
         self.kind = Kind::Empty;
         self
     }
@@ -176,17 +210,17 @@ impl Body {
 
     /// A body that streams from the client.
     pub fn incoming(incoming: Incoming) -> Body {
-        if incoming.is_end_stream() { Body::empty() } else { Body::of(Kind::Incoming(incoming)) }
+        if incoming.is_end_stream() { Body::empty() } else { Body::of(Kind::Incoming(Box::new(incoming))) }
     }
 
     /// True for a body that an HTTP/2 client is still sending.
     #[doc(hidden)]
     pub fn is_arriving_by_http2(&self) -> bool {
         let incoming = match &self.kind {
-            Kind::Incoming(incoming) => incoming,
+            Kind::Incoming(incoming) => &**incoming,
             Kind::Upload(upload) => &upload.incoming,
             Kind::Replay(view) => return view.is_arriving_by_http2(),
-            Kind::Empty | Kind::Full(_) | Kind::Carried(_) => return false,
+            Kind::Empty | Kind::Full(_) | Kind::Unsized(_) | Kind::Upstream(_) => return false,
         };
         matches!(incoming, Incoming::Http2(body) if body.is_arriving())
     }
@@ -200,29 +234,6 @@ impl Body {
     pub fn rewound(kept: Option<&ReplayBody>) -> Body {
         kept.map_or_else(Body::empty, |kept| Body::replay(kept.view()))
     }
-
-    /// A streaming response body. Its connection and `guard` are released at the last byte or on a timeout.
-    ///
-    /// `is_from_app` is false if a sidecar has already sanitized the trailers. With `rpc`, a body that is cut short
-    /// ends with a status.
-    #[doc(hidden)]
-    pub fn response(
-        received: Received,
-        is_from_app: bool,
-        rpc: Option<RpcStream>,
-        deadlines: Deadlines,
-        guard: Guard,
-    ) -> Body {
-        Body::of(Kind::Carried(Carried::start(received, is_from_app, rpc, deadlines, guard)))
-    }
-
-    /// Gives a streaming response of unknown length a proper end, at its first pause after `leave` has completed.
-    #[doc(hidden)]
-    pub fn end_when(&mut self, leave: Leave) {
-        if let Kind::Carried(carried) = &self.kind {
-            carried.end_when(leave);
-        }
-    }
 }
 
 impl HttpBody for Body {
@@ -232,11 +243,11 @@ impl HttpBody for Body {
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
         let polled = match &mut self.kind {
             Kind::Empty => Poll::Ready(None),
-            Kind::Full(bytes) => Poll::Ready(bytes.take().map(|bytes| Ok(Frame::data(bytes)))),
-            Kind::Incoming(incoming) => Pin::new(incoming).poll_frame(cx),
+            Kind::Full(bytes) | Kind::Unsized(bytes) => Poll::Ready(bytes.take().map(|bytes| Ok(Frame::data(bytes)))),
+            Kind::Incoming(incoming) => Pin::new(&mut **incoming).poll_frame(cx),
             Kind::Upload(upload) => upload.poll_frame(cx),
             Kind::Replay(view) => view.poll_frame(cx),
-            Kind::Carried(carried) => carried.poll_frame(cx),
+            Kind::Upstream(body) => body.poll_frame(cx),
         };
         if self.meter.is_there() {
             let end = self.end();
@@ -245,17 +256,19 @@ impl HttpBody for Body {
         polled
     }
 
+    #[inline]
     fn is_end_stream(&self) -> bool {
         match &self.kind {
             Kind::Empty => true,
-            Kind::Full(bytes) => bytes.is_none(),
+            Kind::Full(bytes) | Kind::Unsized(bytes) => bytes.is_none(),
             Kind::Incoming(incoming) => incoming.is_end_stream(),
             Kind::Upload(upload) => upload.incoming.is_end_stream(),
             Kind::Replay(view) => view.is_end_stream(),
-            Kind::Carried(carried) => carried.end().is_some(),
+            Kind::Upstream(body) => body.is_end_stream(),
         }
     }
 
+    #[inline]
     fn size_hint(&self) -> SizeHint {
         match &self.kind {
             Kind::Empty => SizeHint::with_exact(0),
@@ -263,19 +276,23 @@ impl HttpBody for Body {
             Kind::Incoming(incoming) => incoming.size_hint(),
             Kind::Upload(upload) => upload.incoming.size_hint(),
             Kind::Replay(view) => view.size_hint(),
-            Kind::Carried(carried) => carried.size_hint(),
+            Kind::Upstream(body) => body.size_hint(),
+            Kind::Unsized(_) => SizeHint::default(),
         }
     }
 }
 
 impl Drop for Body {
+    #[inline]
     fn drop(&mut self) {
         if self.meter.is_there() {
             let how = self.left();
             self.meter.end(how);
         }
-        if let Kind::Carried(carried) = &self.kind {
-            carried.abandon();
+        if let (Kind::Upstream(body), Some(Busy(client))) = (&mut self.kind, &self.busy)
+            && let Some(timer) = body.take_timer()
+        {
+            client.keep_timer(timer);
         }
     }
 }

@@ -140,18 +140,10 @@ impl ReplayBody {
 
     /// From a complete body that fits the prefix.
     pub fn whole(bytes: Bytes, budget: &PrefixBudget) -> ReplayBody {
-        ReplayBody::arrived(bytes, None, &budget.0)
-    }
-
-    /// From a complete body. `whole` pays for its bytes beyond the prefix.
-    pub(crate) fn arrived(mut bytes: Bytes, whole: Option<KeptBody>, budget: &Arc<Budget>) -> ReplayBody {
-        let mut state = State::empty(budget);
+        let mut state = State::empty(&budget.0);
         state.hint = SizeHint::with_exact(bytes.len() as u64);
         state.ended = true;
-        let rest = whole.is_some().then(|| Bytes::copy_from_slice(&bytes.split_off(PREFIX_BYTES_MAX)));
         state.keep(&bytes, 0);
-        state.frames.extend(rest);
-        state.whole = whole;
         ReplayBody::of(state)
     }
 

@@ -1,11 +1,11 @@
 //! Ends a gRPC, gRPC-Web or Connect response with a status, so that its client knows whether to reconnect.
 
+use crate::message::fields::Fields;
 use crate::message::grpc_status::{self, Rpc};
+use crate::message::name::Name;
 use crate::message::reason_code::ReasonCode;
 use crate::protocol::grpc::{PREFIX_BYTES, framed};
 use bytes::{Bytes, BytesMut};
-use http::HeaderMap;
-use http::header::{CONTENT_ENCODING, CONTENT_LENGTH};
 use http_body::Frame;
 
 /// The flags of the message that holds a call's status.
@@ -27,12 +27,12 @@ pub struct RpcStream {
 impl RpcStream {
     /// `None` unless this is the head of a call's response that may go on for ever.
     #[inline]
-    pub fn of(response_headers: &HeaderMap) -> Option<RpcStream> {
+    pub fn of(response_headers: &Fields) -> Option<RpcStream> {
         let protocol = Rpc::of(response_headers)?;
-        if response_headers.contains_key(CONTENT_LENGTH) {
+        if response_headers.has(Name::ContentLength) {
             return None;
         }
-        let is_encoded = response_headers.get(CONTENT_ENCODING).is_some_and(|coding| coding != "identity");
+        let is_encoded = response_headers.get(Name::ContentEncoding).is_some_and(|coding| coding != b"identity");
         Some(RpcStream { protocol, is_sealed: is_encoded || protocol == Rpc::GrpcWebText, ..RpcStream::grpc() })
     }
 
@@ -96,6 +96,7 @@ impl RpcStream {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use http::HeaderMap;
     use http::header::CONTENT_TYPE;
 
     fn stream(media_type: &str, more: &[(&'static str, &str)]) -> Option<RpcStream> {
@@ -103,7 +104,7 @@ mod tests {
         for (name, value) in more {
             fields.insert(*name, value.parse().unwrap());
         }
-        RpcStream::of(&fields)
+        RpcStream::of(&Fields::from_map(&fields))
     }
 
     #[test]

@@ -4,13 +4,13 @@ use super::deadline::Deadlines;
 use super::incoming::Incoming;
 use super::quiet::{OpenStream, Streams};
 use super::{Body, BodyError, Kind};
+use crate::message::fields::Fields;
 use crate::message::grpc_status::Rpc;
 use crate::protocol::h1;
 use crate::scheduling::stall::StallTimer;
 use crate::scheduling::wheel::Wheel;
 use crate::server::downstream::Downstream;
 use bytes::Bytes;
-use http::HeaderMap;
 use http_body::{Body as _, Frame};
 use parking_lot::Mutex;
 use std::pin::Pin;
@@ -45,11 +45,15 @@ struct State {
 }
 
 impl Upload {
-    /// Returns the body to read instead of `incoming` and, unless that is empty, its progress.
+    /// Returns the body to read instead of `incoming` and, unless all of it has arrived, its progress.
     #[inline]
-    pub fn watch(incoming: Incoming, headers: &HeaderMap, client: &Downstream) -> (Body, Option<Upload>) {
+    pub fn watch(mut incoming: Incoming, headers: &Fields, client: &Downstream) -> (Body, Option<Upload>) {
         if incoming.is_end_stream() {
             return (Body::empty(), None);
+        }
+        let is_sized = incoming.size_hint().exact().is_some();
+        if let Some(bytes) = incoming.take_arrived() {
+            return (Body::arrived(bytes, is_sized), None);
         }
         let timeout = match client.body_timeout() {
             Some(timeout) if !is_message_stream(&incoming, headers) => Some(timeout),
@@ -129,7 +133,7 @@ impl Upload {
 }
 
 /// True for a gRPC or Connect stream, whose messages may be any time apart.
-fn is_message_stream(incoming: &Incoming, headers: &HeaderMap) -> bool {
+fn is_message_stream(incoming: &Incoming, headers: &Fields) -> bool {
     matches!(incoming, Incoming::Http2(_)) && incoming.size_hint().exact().is_none() && Rpc::of(headers).is_some()
 }
 

@@ -3,7 +3,7 @@
 use super::connect::Patience;
 use super::idle::Stake;
 use crate::body::Body;
-use crate::body::replay::ReplayBody;
+use crate::net::tls::upstream::UpstreamTls;
 use crate::protocol::h1::{Connection, Hold, Interim};
 use crate::scheduling::wheel::Wheel;
 use policy::admission::retry::{Attempts, Failure, Repeat};
@@ -46,6 +46,10 @@ pub struct Delivery {
     pub head_bytes_max: Option<usize>,
     /// Set when the request first gets a connection.
     pub connected: Option<Arc<OnceLock<Instant>>>,
+    /// A new connection uses TLS with these settings.
+    pub tls: Option<Arc<UpstreamTls>>,
+    /// The current time, if the caller has just read it.
+    pub now: Option<Instant>,
     /// Where the connection stays if the call is dropped.
     pub awaited: Awaited,
 }
@@ -54,18 +58,6 @@ pub struct Delivery {
 /// if the call is dropped.
 #[derive(Default)]
 pub struct Awaited(pub(crate) Option<Connection<Body>>);
-
-impl AsMut<Awaited> for Awaited {
-    fn as_mut(&mut self) -> &mut Awaited {
-        self
-    }
-}
-
-impl AsMut<Awaited> for Delivery {
-    fn as_mut(&mut self) -> &mut Awaited {
-        &mut self.awaited
-    }
-}
 
 impl Delivery {
     /// A delivery to a sidecar or to one of our own ports, before its first attempt.
@@ -85,6 +77,8 @@ impl Delivery {
             hold: Hold::No,
             head_bytes_max: None,
             connected: None,
+            tls: None,
+            now: None,
             awaited: Awaited::default(),
         }
     }
@@ -110,28 +104,12 @@ impl Delivery {
         }
     }
 
-    /// Counts a failed attempt, and returns whether another follows. `is_buffered`: see [`is_buffered`].
+    /// Counts a failed attempt, and returns whether another follows. `is_buffered`: the whole body can be sent again.
     pub(super) async fn retries(&mut self, failure: Failure, is_buffered: bool, wheel: &Wheel) -> bool {
-        retries(&mut self.attempts, failure, self.repeat, is_buffered, wheel).await
+        let may_retry = self.attempts.may_retry(failure, self.repeat, is_buffered);
+        if may_retry && failure != Failure::Unread && self.repeat == Repeat::Once {
+            wheel.sleep(REPEAT_PAUSE).await;
+        }
+        may_retry
     }
-}
-
-/// [`Delivery::retries`] for the fast path, which has no [`Delivery`].
-pub(super) async fn retries(
-    attempts: &mut Attempts,
-    failure: Failure,
-    repeat: Repeat,
-    is_buffered: bool,
-    wheel: &Wheel,
-) -> bool {
-    let may_retry = attempts.may_retry(failure, repeat, is_buffered);
-    if may_retry && failure != Failure::Unread && repeat == Repeat::Once {
-        wheel.sleep(REPEAT_PAUSE).await;
-    }
-    may_retry
-}
-
-/// True if the whole body can be sent again. `None` is an empty body.
-pub(super) fn is_buffered(body: Option<&ReplayBody>) -> bool {
-    body.is_none_or(ReplayBody::can_be_sent_again)
 }

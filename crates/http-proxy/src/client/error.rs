@@ -3,7 +3,6 @@
 use crate::message::reason_code::ReasonCode;
 use crate::protocol::cause::Cause;
 use crate::protocol::h1::Break;
-use http::request;
 use std::fmt;
 
 pub enum SendError {
@@ -12,7 +11,7 @@ pub enum SendError {
     /// The request was sent, or may have been.
     Broken { cause: Cause, at: Break },
     /// An HTTP/1 request without a body reached a server that speaks only HTTP/2.
-    OtherVersion { head: Box<request::Parts> },
+    OtherVersion,
 }
 
 impl SendError {
@@ -32,7 +31,7 @@ impl SendError {
             SendError::Broken { at: Break::RequestBody, .. } => ReasonCode::Malformed,
             SendError::Broken { at: Break::BeforeAnswer, .. } => ReasonCode::ResetBeforeAnswer,
             SendError::Broken { at: Break::Answer | Break::Version, .. } => ReasonCode::BadAnswer,
-            SendError::OtherVersion { .. } => ReasonCode::BadAnswer,
+            SendError::OtherVersion => ReasonCode::BadAnswer,
         }
     }
 }
@@ -41,7 +40,7 @@ impl fmt::Display for SendError {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             SendError::NotSent { cause } | SendError::Broken { cause, .. } => cause.fmt(out),
-            SendError::OtherVersion { .. } => out.write_str("the server speaks HTTP/2"),
+            SendError::OtherVersion => out.write_str("the server speaks HTTP/2"),
         }
     }
 }

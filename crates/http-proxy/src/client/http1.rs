@@ -94,8 +94,8 @@ impl Http1 {
         Arc::new(Http1 { connector, servers: Mutex::default(), sweep_signal, waker })
     }
 
-    /// The most recent idle connection, if a request with this stake may use it.
-    pub(super) fn take(&self, address: SocketAddr, stake: Stake, now: Instant) -> Option<Idle> {
+    /// The most recent idle connection, and how long it has been idle, if a request with this stake may use it.
+    pub(super) fn take(&self, address: SocketAddr, stake: Stake, now: Instant) -> Option<(Idle, Duration)> {
         let mut servers = self.servers.lock();
         let server = servers.by_address.get_mut(&address)?;
         while let Some(idle) = server.idle.pop() {
@@ -125,7 +125,7 @@ impl Http1 {
                 // This connection is closed, because the new one will take its place in the pool.
                 return None;
             }
-            return Some(idle);
+            return Some((idle, age));
         }
         None
     }
@@ -151,6 +151,10 @@ impl Http1 {
         if unwatched {
             self.sweep_signal.0.notify_one();
         }
+    }
+
+    pub(super) fn has_idle(&self, address: SocketAddr) -> bool {
+        self.servers.lock().by_address.get(&address).is_some_and(|server| !server.idle.is_empty())
     }
 
     /// Closes the oldest idle connection. False if there is none.

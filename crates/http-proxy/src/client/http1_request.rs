@@ -1,167 +1,152 @@
 //! One request to an HTTP/1 server, and its retries.
 
-use super::delivery::{self, Awaited, Delivery, RETRY_BYTES_MAX, is_buffered};
+use super::delivery::{Delivery, RETRY_BYTES_MAX};
 use super::http1::{Home, Http1, Idle};
-use super::{FastOutcome, Pool, Received, SendError, pass_on};
+use super::{Pool, Received, SendError, pass_on};
 use crate::admission::memory;
 use crate::body::Body;
-use crate::body::replay::{PREFIX_BYTES_MAX, ReplayBody};
-use crate::client::idle::Stake;
+use crate::body::request::RequestBody;
 use crate::message::headers;
-use crate::message::raw_head::RawHead;
-use crate::net::tls::upstream::UpstreamTls;
-use crate::protocol::h1::{self, Break, Called, Connection, Failed, FastRequest, Options, Outgoing};
-use http::header::{EXPECT, UPGRADE};
-use http::{HeaderMap, Request, Response, StatusCode, Version, request};
+use crate::message::name::Name;
+use crate::message::request::RequestHead;
+use crate::message::response::Reply;
+use crate::protocol::h1::{self, Break, Connection, Responded, Unsent};
 use http_body::Body as _;
-use policy::admission::retry::{Attempts, Failure, Repeat};
+use policy::admission::retry::Failure;
 use runtime::net::fds::Taken;
 use runtime::net::keepalive;
 use std::future::{Future, poll_fn};
 use std::net::SocketAddr;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// What a request's attempts on the general path have in common.
+/// What a request's attempts have in common.
 struct Sending<'d> {
     address: SocketAddr,
+    head: &'d RequestHead,
+    body: RequestBody,
+    /// What the codec has given back of a body that is not buffered.
+    recovered: Option<Box<Unsent<Body>>>,
     delivery: &'d mut Delivery,
-    /// `None` for an empty body.
-    body: Option<ReplayBody>,
     /// A new connection that closes before it has read the request is replaced once.
     may_reconnect: bool,
+    /// The upstream may stop reading for longer than [`keepalive::limit_unacknowledged`] allows.
+    may_fill_window: bool,
 }
 
 impl Http1 {
-    /// Sends a request on the general path.
-    pub(super) async fn send(
-        self: &Arc<Self>,
+    #[inline(always)]
+    pub(super) fn send<'a>(
+        self: &'a Arc<Self>,
         address: SocketAddr,
-        mut request: Request<Body>,
-        delivery: &mut Delivery,
-        pool: &Pool,
-    ) -> Result<Response<Received>, SendError> {
-        *request.version_mut() = Version::HTTP_11;
+        head: &'a mut RequestHead,
+        body: Body,
+        delivery: &'a mut Delivery,
+        pool: &'a Pool,
+    ) -> impl Future<Output = Result<Reply<Received>, SendError>> {
         if delivery.is_strict {
-            request.extensions_mut().remove::<RawHead>();
+            head.capitalize();
         }
-        let most = request.body().size_hint().upper();
-        if !request.body().is_end_stream() && most == Some(0) {
-            // The head alone would be a complete request, but its HTTP/2 stream may still fail.
-            let end = poll_fn(|cx| Pin::new(request.body_mut()).poll_frame(cx)).await;
-            end.transpose().map_err(|error| SendError::broken(error.to_string(), Break::RequestBody))?;
-        }
-        let expects = request.headers().contains_key(EXPECT);
-        let is_short = most.is_some_and(|bytes| bytes <= PREFIX_BYTES_MAX as u64);
-        let may_fill_window = !address.ip().is_loopback() && (!is_short || request.headers().contains_key(UPGRADE));
-        let tls = request.extensions().get::<Arc<UpstreamTls>>().cloned();
-        let body = buffer(request.body_mut());
-        let mut outgoing = Outgoing::from(request);
+        let awaits_end = !body.is_end_stream() && body.size_hint().upper() == Some(0);
+        let body = RequestBody::for_retry(body, |body| {
+            let may_fit = body.size_hint().lower() <= RETRY_BYTES_MAX as u64 && memory::transfer_limit().is_none();
+            if may_fit { RETRY_BYTES_MAX } else { 0 }
+        });
+        let is_short = body.fits_prefix();
+        let may_fill_window = (!is_short || head.has(Name::Upgrade)) && !address.ip().is_loopback();
         // A caller without patience prefers another upstream, but can take only a short body there.
         let may_reconnect = !delivery.connect_retry.is_zero() || !is_short;
-        let mut sending = Sending { address, delivery, body, may_reconnect };
-        loop {
-            let delivery = &mut *sending.delivery;
-            let (mut connection, fd, age) = match self.take_for(address, delivery, sending.body.is_some()) {
-                Some((idle, age)) => (idle.connection, idle.fd, Some(age)),
-                None => {
-                    let (connection, fd) = Box::pin(self.connect(address, delivery, tls.as_deref(), pool)).await?;
-                    (connection, fd, None)
-                }
-            };
-            delivery.note_connected();
-            connection.set_strict(delivery.is_strict);
-            if may_fill_window {
-                keepalive::limit_unacknowledged(connection.socket(), false);
+        let mut sending = Sending { address, head, body, recovered: None, delivery, may_reconnect, may_fill_window };
+        // Each rare wait is boxed, so that it does not enlarge every request's future.
+        async move {
+            if awaits_end {
+                Box::pin(sending.await_end()).await?;
             }
-            let interim = delivery.interim.as_ref();
-            let mut on_interim = interim.map(|interim| |status, fields| pass_on(interim, expects, status, fields));
-            let options = Options {
-                on_interim: on_interim.as_mut().map(|pass| pass as &mut (dyn FnMut(StatusCode, HeaderMap) + Send)),
-                hold_body: Some(&mut delivery.hold),
-                head_bytes_max: delivery.head_bytes_max,
-            };
-            let place = &mut delivery.awaited.0;
-            let sent = if delivery.is_to_app && age.is_none() {
-                let exchange = Box::pin(connection.send_general(outgoing, options, place));
-                Box::pin(pool.unblocking(address, exchange, Result::is_ok)).await
-            } else {
-                connection.send_general(outgoing, options, place).await
-            };
-            let failed = match sent {
-                Ok(response) => {
-                    sending.body.iter().for_each(ReplayBody::commit);
-                    return Ok(self.received(response, Home { pool: self.clone(), address, fd, may_fill_window }));
-                }
-                Err(failed) => failed,
-            };
-            outgoing = Box::pin(self.retry(&mut sending, failed, age)).await?;
+            loop {
+                let (fd, age) = match self.take_for(&mut sending) {
+                    Some((fd, age)) => (fd, Some(age)),
+                    None => (Box::pin(self.connect(&mut sending, pool)).await?, None),
+                };
+                let responded = if sending.delivery.is_to_app && age.is_none() {
+                    Box::pin(pool.unblocking(address, sending.attempt(true), Result::is_ok)).await
+                } else {
+                    sending.attempt(age.is_none()).await
+                };
+                let Some(connection) = sending.delivery.awaited.0.take() else {
+                    unreachable!("the attempt has used it")
+                };
+                let retrying = match responded {
+                    Ok(responded) => return Ok(self.received(&sending, connection.into_reply(responded), fd)),
+                    Err(error) => Box::pin(self.retry(&mut sending, error, connection, age)),
+                };
+                retrying.await?;
+            }
         }
     }
 
-    /// A pooled connection, and how long it has been idle.
-    fn take_for(&self, address: SocketAddr, delivery: &Delivery, has_body: bool) -> Option<(Idle, Duration)> {
+    /// Gives the delivery a pooled connection. Returns its descriptor, and how long it has been idle.
+    #[inline]
+    fn take_for(&self, Sending { address, body, delivery, .. }: &mut Sending<'_>) -> Option<(Taken, Duration)> {
+        let now = delivery.now.take().unwrap_or_else(Instant::now);
         if delivery.attempts.may_have_been_read() {
             return None;
         }
-        let now = Instant::now();
-        let idle = self.take(address, delivery.stake(has_body), now)?;
-        let age = now.saturating_duration_since(idle.since);
-        Some((idle, age))
+        let (Idle { connection, fd, .. }, age) = self.take(*address, delivery.stake(!body.is_empty()), now)?;
+        delivery.awaited.0 = Some(connection);
+        Some((fd, age))
     }
 
+    /// Gives the delivery a new connection, and returns its descriptor.
     async fn connect(
         &self,
-        address: SocketAddr,
-        delivery: &mut Delivery,
-        tls: Option<&UpstreamTls>,
+        Sending { address, delivery, .. }: &mut Sending<'_>,
         pool: &Pool,
-    ) -> Result<(Connection<Body>, Taken), SendError> {
-        let connecting = Box::pin(self.connector.open(address, delivery.patience(), tls));
+    ) -> Result<Taken, SendError> {
+        let connecting = Box::pin(self.connector.open(*address, delivery.patience(), delivery.tls.as_deref()));
         let made = match delivery.is_to_app {
-            true => pool.unblocking(address, connecting, |_| false).await,
+            true => pool.unblocking(*address, connecting, |_| false).await,
             false => connecting.await,
         };
-        let (socket, fd) = made.map_err(|cause| SendError::NotSent { cause }).inspect_err(|_| self.forget(address))?;
-        Ok((Connection::over(socket), fd))
+        let (socket, fd) = made.map_err(|cause| SendError::NotSent { cause }).inspect_err(|_| self.forget(*address))?;
+        delivery.awaited.0 = Some(Connection::over(socket));
+        Ok(fd)
     }
 
-    /// The request for the next attempt, if one follows. `age` is the idle time of a reused connection.
+    /// `Ok` if another attempt follows. `age` is the idle time of a reused connection.
     async fn retry(
         &self,
         sending: &mut Sending<'_>,
-        Failed { error, connection }: Failed<Body>,
+        error: h1::SendError<Body>,
+        mut connection: Connection<Body>,
         age: Option<Duration>,
-    ) -> Result<Outgoing<Body>, SendError> {
-        let is_buffered = is_buffered(sending.body.as_ref());
-        let (cause, failure, unsent) = match error {
-            // Nothing was written, so the codec still has the rest of a body that we do not buffer.
-            h1::SendError::NotSent { unsent, cause } if !is_buffered => (cause, Failure::Unread, Some(*unsent)),
-            h1::SendError::NotSent { unsent, cause } => (cause, Failure::Unread, sending.rewound(unsent.into_parts())),
-            h1::SendError::Broken { cause, at: Break::BeforeAnswer, head: Some(head) } => {
-                let failure = match connection.proves_unread().await {
-                    true => Failure::Unread,
-                    false => Failure::Dropped { was_reused: age.is_some() },
-                };
-                (cause, failure, sending.rewound(*head))
+    ) -> Result<(), SendError> {
+        sending.delivery.hold = connection.take_hold();
+        let is_buffered = sending.body.is_buffered();
+        let (cause, failure) = match error {
+            h1::SendError::NotSent { unsent, cause } => {
+                // Nothing was written, so the codec still has the rest of a body that we do not buffer.
+                sending.recovered = (!is_buffered).then_some(unsent);
+                drop(connection);
+                (cause, Failure::Unread)
             }
-            h1::SendError::Broken { at: Break::Version, head: Some(head), .. } if sending.body.is_none() => {
-                return Err(SendError::OtherVersion { head });
+            h1::SendError::Broken { cause, at: Break::BeforeAnswer } => match connection.proves_unread().await {
+                true => (cause, Failure::Unread),
+                false => (cause, Failure::Dropped { was_reused: age.is_some() }),
+            },
+            h1::SendError::Broken { at: Break::Version, .. } if sending.body.is_empty() => {
+                return Err(SendError::OtherVersion);
             }
-            h1::SendError::Broken { cause, at, .. } => return Err(SendError::Broken { cause, at }),
+            h1::SendError::Broken { cause, at } => return Err(SendError::Broken { cause, at }),
         };
         if let Some(age) = age {
             self.note_failed_reuse(sending.address, age, failure);
         }
-        let retries = sending.delivery.retries(failure, unsent.is_some(), &self.connector.wheel).await;
+        let can_resend = is_buffered || sending.recovered.is_some();
+        let retries = sending.delivery.retries(failure, can_resend, &self.connector.wheel).await;
         let is_refusal = failure == Failure::Unread && age.is_none();
-        if let Some(unsent) = unsent
-            && retries
-            && (!is_refusal || std::mem::take(&mut sending.may_reconnect))
-        {
-            return Ok(unsent);
+        if can_resend && retries && (!is_refusal || std::mem::take(&mut sending.may_reconnect)) {
+            return Ok(());
         }
         match failure {
             Failure::Unread => Err(SendError::NotSent { cause }),
@@ -169,96 +154,57 @@ impl Http1 {
         }
     }
 
-    /// Sends a fast request on a pooled connection.
-    pub(super) fn call(
-        self: Arc<Self>,
-        address: SocketAddr,
-        mut request: FastRequest,
-        repeat: Repeat,
-        attempts: &mut Attempts,
-        awaited: &mut Awaited,
-        now: Instant,
-    ) -> impl Future<Output = FastOutcome> {
-        let is_repeatable = repeat != Repeat::Never && request.body_bytes() == 0;
-        let stake = if is_repeatable { Stake::Nothing } else { Stake::Request };
-        let may_fill_window = request.body_bytes() > PREFIX_BYTES_MAX && !address.ip().is_loopback();
-        async move {
-            while let Some(Idle { connection, fd, since }) = self.take(address, stake, now) {
-                if may_fill_window {
-                    keepalive::limit_unacknowledged(connection.socket(), false);
-                }
-                let error = match connection.send_fast(&mut request, &mut awaited.0).await {
-                    Called::Answered(source) => {
-                        if let Some(timeout) = source.kept_for().and_then(headers::timeout_in) {
-                            self.note_idle_timeout(address, timeout);
-                        }
-                        return FastOutcome::Fast(source, Home { pool: self, address, fd, may_fill_window });
-                    }
-                    Called::Whole(connection) => {
-                        let home = Home { pool: self.clone(), address, fd, may_fill_window };
-                        let sent = Box::pin(self.read_general(connection, home, &request, awaited)).await;
-                        return FastOutcome::General(Box::new(sent), request);
-                    }
-                    Called::NotSent => {
-                        self.note_failed_reuse(address, now.saturating_duration_since(since), Failure::Unread);
-                        continue;
-                    }
-                    Called::Broken(error) => error,
-                };
-                let failure = Failure::Dropped { was_reused: true };
-                self.note_failed_reuse(address, now.saturating_duration_since(since), failure);
-                if Box::pin(delivery::retries(attempts, failure, repeat, true, &self.connector.wheel)).await {
-                    break;
-                }
-                let broken = SendError::broken(error, Break::BeforeAnswer);
-                return FastOutcome::General(Box::new(Err(broken)), request);
-            }
-            FastOutcome::NotSent(request)
+    #[inline]
+    fn received(
+        self: &Arc<Self>,
+        sending: &Sending<'_>,
+        reply: Reply<h1::Received<Body>>,
+        fd: Taken,
+    ) -> Reply<Received> {
+        let Sending { address, may_fill_window, .. } = *sending;
+        sending.body.commit();
+        if let Some(timeout) = headers::keep_alive_timeout(&reply.head) {
+            self.note_idle_timeout(address, timeout);
         }
-    }
-
-    /// Reads the response to a fast request with the general parser.
-    async fn read_general(
-        &self,
-        connection: Connection<Body>,
-        home: Home,
-        request: &FastRequest,
-        awaited: &mut Awaited,
-    ) -> Result<Response<Received>, SendError> {
-        let interim = request.interim();
-        let mut on_interim = |status, fields| pass_on(&interim, false, status, fields);
-        let options = Options { on_interim: Some(&mut on_interim), ..Options::default() };
-        match connection.read_response(request.method().clone(), options, &mut awaited.0).await {
-            Ok(response) => Ok(self.received(response, home)),
-            Err(h1::SendError::NotSent { cause, .. }) => Err(SendError::Broken { cause, at: Break::BeforeAnswer }),
-            Err(h1::SendError::Broken { cause, at, .. }) => Err(SendError::Broken { cause, at }),
-        }
-    }
-
-    fn received(&self, response: Response<h1::Received<Body>>, home: Home) -> Response<Received> {
-        if let Some(timeout) = headers::keep_alive_timeout(response.headers()) {
-            self.note_idle_timeout(home.address, timeout);
-        }
-        response.map(|body| Received::http1(body, home))
+        let home = Home { pool: self.clone(), address, fd, may_fill_window };
+        Reply { head: reply.head, body: Received::http1(reply.body, home) }
     }
 }
 
 impl Sending<'_> {
-    /// The request with its body from the start, if all of that is buffered.
-    fn rewound(&self, head: request::Parts) -> Option<Outgoing<Body>> {
-        let body = self.body.as_ref();
-        is_buffered(body).then(|| Request::from_parts(head, Body::rewound(body)).into())
+    /// Waits for the end of an HTTP/2 stream that has declared an empty body. The head alone would be a complete
+    /// request, but the stream may still fail.
+    async fn await_end(&mut self) -> Result<(), SendError> {
+        if let RequestBody::Streamed(body) = std::mem::replace(&mut self.body, RequestBody::Empty) {
+            body.read_ahead(1).await.map_err(|error| SendError::broken(error.to_string(), Break::RequestBody))?;
+        }
+        Ok(())
     }
-}
 
-/// Replaces `body` by one that is buffered as it is sent, and returns the buffer. `None` if the body is empty.
-fn buffer(body: &mut Body) -> Option<ReplayBody> {
-    if body.is_end_stream() {
-        return None;
+    /// Sends the request on the delivery's connection, which stays there, and waits for the head of the response.
+    #[inline(always)]
+    fn attempt(&mut self, is_new: bool) -> impl Future<Output = Result<Responded, h1::SendError<Body>>> {
+        self.delivery.note_connected();
+        let Delivery { awaited, hold, interim, is_strict, head_bytes_max, .. } = &mut *self.delivery;
+        let Some(connection) = &mut awaited.0 else { unreachable!("an attempt follows a connection") };
+        connection.set_strict(*is_strict);
+        if self.may_fill_window {
+            keepalive::limit_unacknowledged(connection.socket(), false);
+        }
+        let head = self.head;
+        let body = self.recovered.take().map_or_else(|| self.body.rewound().into(), |unsent| *unsent);
+        let hold = std::mem::take(hold);
+        // The pool has just checked a connection of its own.
+        let mut call =
+            if is_new { connection.begin_if_open(head, body, hold) } else { connection.begin(head, body, hold) };
+        call.head_bytes_max = head_bytes_max.unwrap_or(call.head_bytes_max);
+        poll_fn(move |cx| {
+            let mut on_interim = |response| {
+                if let Some(client) = interim {
+                    pass_on(client, head, response);
+                }
+            };
+            connection.poll_response(&mut call, &mut on_interim, cx)
+        })
     }
-    let may_fit = body.size_hint().lower() <= RETRY_BYTES_MAX as u64 && memory::transfer_limit().is_none();
-    let bytes_max = if may_fit { RETRY_BYTES_MAX } else { 0 };
-    let buffered = ReplayBody::for_retry(std::mem::replace(body, Body::empty()), bytes_max);
-    *body = Body::rewound(buffered.as_ref());
-    buffered
 }

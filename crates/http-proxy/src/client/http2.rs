@@ -72,7 +72,7 @@ struct State {
 }
 
 /// Counts a stream on its connection.
-pub(super) struct Stream(Arc<State>);
+pub(crate) struct Stream(Arc<State>);
 
 impl Stream {
     /// Keeps further requests off this stream's connection.
@@ -140,13 +140,12 @@ impl Http2 {
         &self,
         address: SocketAddr,
         patience: Patience,
-        extensions: &http::Extensions,
+        tls: Option<&UpstreamTls>,
         pool: &Pool,
     ) -> Result<(Link, Stream), SendError> {
         if let Some(found) = self.with_capacity(address, false) {
             return Ok(found);
         }
-        let tls = extensions.get::<Arc<UpstreamTls>>().map(Arc::as_ref);
         if self.limits.streams > 1 {
             return Box::pin(self.shared_link(address, patience, tls)).await;
         }

@@ -1,21 +1,23 @@
 //! One request to an HTTP/2 server, and its retries.
 
 use super::connect::{PAUSE, PAUSE_CAP};
-use super::delivery::{Delivery, RETRY_BYTES_MAX, is_buffered};
+use super::delivery::{Delivery, RETRY_BYTES_MAX};
 use super::http2::Http2;
 use super::{Pool, Received, SendError, pass_on};
 use crate::body::Body;
-use crate::body::replay::ReplayBody;
+use crate::body::request::RequestBody;
 use crate::message::grpc_status;
+use crate::message::name::Name;
+use crate::message::request::RequestHead;
+use crate::message::response::Reply;
 use crate::protocol::cause::Cause;
 use crate::protocol::h1::limits::INTERIM_MAX;
 use crate::protocol::h1::{Break, Hold};
-use crate::protocol::http2::{Error, Incoming, Pipe, Reason, Receiving, Stopped, Unprocessed, for_server};
-use http::header::{CONTENT_LENGTH, EXPECT};
-use http::{Method, Request, Response, StatusCode, Version, request};
+use crate::protocol::http2::{Error, Incoming, Pipe, Reason, Receiving, Responded, Stopped, Unprocessed, for_server};
+use http::{Method, StatusCode};
 use http_body::Body as _;
 use policy::admission::retry;
-use std::future::poll_fn;
+use std::future::{Future, poll_fn};
 use std::net::SocketAddr;
 use std::task::Poll;
 use std::time::Duration;
@@ -29,41 +31,54 @@ const REFUSALS_TIMEOUT: Duration = Duration::from_secs(1);
 const RETIREMENTS_MAX: u32 = 1000;
 
 impl Http2 {
-    pub(super) async fn send(
+    #[inline(always)]
+    pub(super) fn send(
         &self,
         address: SocketAddr,
-        request: Request<Body>,
+        head: &mut RequestHead,
+        body: Body,
         delivery: &mut Delivery,
         pool: &Pool,
-    ) -> Result<Response<Received>, SendError> {
-        let (mut parts, body) = request.into_parts();
-        for_server(&parts.method, &mut parts.headers, &body);
+    ) -> impl Future<Output = Result<Reply<Received>, SendError>> {
         // gRPC ends a call's messages with a DATA frame, even if there are none.
-        let is_empty_call =
-            body.is_end_stream() && parts.method == Method::POST && grpc_status::is_call(&parts.headers);
+        let is_empty_call = body.is_end_stream() && head.method == Method::POST && grpc_status::is_call(head);
+        for_server(head, &body);
         if is_empty_call {
-            parts.headers.remove(CONTENT_LENGTH);
+            head.remove(Name::ContentLength);
         }
-        let body = ReplayBody::for_retry(body, RETRY_BYTES_MAX);
+        let body = RequestBody::for_retry(body, |_| RETRY_BYTES_MAX);
+        let has_body = !body.is_empty() || is_empty_call;
+        self.send_until_final(address, head, body, has_body, delivery, pool)
+    }
+
+    async fn send_until_final(
+        &self,
+        address: SocketAddr,
+        head: &RequestHead,
+        body: RequestBody,
+        has_body: bool,
+        delivery: &mut Delivery,
+        pool: &Pool,
+    ) -> Result<Reply<Received>, SendError> {
         let mut first_refusal = None;
         let mut pause = PAUSE;
         let mut retirements = 0;
         let mut may_retry_refusal = || first_refusal.get_or_insert_with(Instant::now).elapsed() < REFUSALS_TIMEOUT;
         loop {
-            let (link, stream) = self.link(address, delivery.patience(), &parts.extensions, pool).await?;
+            let (link, stream) = self.link(address, delivery.patience(), delivery.tls.as_deref(), pool).await?;
             delivery.note_connected();
             // Servers may close the whole connection over such a head.
-            if let Some(limit) = link.exceeded_head_limit(&parts) {
+            if let Some(limit) = link.exceeded_head_limit(head) {
                 return Err(SendError::broken(Cause::RequestHeadTooLarge { limit }, Break::RequestBody));
             }
-            let opened = poll_fn(|cx| link.poll_open(cx, &parts, body.is_some() || is_empty_call)).await;
+            let opened = poll_fn(|cx| link.poll_open(cx, head, has_body)).await;
             let (error, unprocessed) = match opened {
                 Ok((receiving, sending)) => {
-                    let pipe = sending.map(|sending| Pipe::new(sending, Body::rewound(body.as_ref())));
-                    match response(receiving, pipe, &parts, delivery).await {
-                        Ok(response) => {
-                            body.iter().for_each(ReplayBody::commit);
-                            return Ok(response.map(|body| Received::http2(body, stream)));
+                    let pipe = sending.map(|sending| Pipe::new(sending, body.rewound()));
+                    match response(receiving, pipe, head, delivery).await {
+                        Ok(reply) => {
+                            body.commit();
+                            return Ok(Reply { head: reply.head, body: Received::http2(reply.body, stream) });
                         }
                         Err(Failure::Body) => {
                             return Err(SendError::broken("the request body failed", Break::RequestBody));
@@ -94,7 +109,7 @@ impl Http2 {
             };
             drop(stream);
             let wheel = &self.connector.wheel;
-            let retries = Box::pin(delivery.retries(failure, is_buffered(body.as_ref()), wheel)).await;
+            let retries = Box::pin(delivery.retries(failure, body.is_buffered(), wheel)).await;
             match unprocessed {
                 None if retries => {}
                 None => return Err(SendError::broken(error.to_string(), Break::BeforeAnswer)),
@@ -121,21 +136,21 @@ enum Failure {
 async fn response(
     mut receiving: Receiving,
     mut pipe: Option<Pipe>,
-    request: &request::Parts,
+    request: &RequestHead,
     delivery: &mut Delivery,
-) -> Result<Response<Incoming>, Failure> {
+) -> Result<Reply<Incoming>, Failure> {
     let mut interims = 0;
-    let head = poll_fn(|cx| {
+    let Responded { head, length } = poll_fn(|cx| {
         let head = receiving.poll_response(cx);
         for interim in receiving.take_interim() {
-            if interim.status == StatusCode::CONTINUE {
+            if interim.head.status() == StatusCode::CONTINUE {
                 delivery.hold = Hold::No;
             }
             interims += 1;
             if let Some(client) = delivery.interim.as_ref()
                 && interims <= INTERIM_MAX
             {
-                pass_on(client, request.headers.contains_key(EXPECT), interim.status, interim.fields);
+                pass_on(client, request, interim.head);
             }
         }
         if head.is_pending()
@@ -152,17 +167,13 @@ async fn response(
     .await?;
     // A held body stays unread if the server has turned the request down.
     if let Some(pipe) = pipe
-        && (matches!(delivery.hold, Hold::No) || head.status.is_success())
+        && (matches!(delivery.hold, Hold::No) || head.status().is_success())
     {
         tokio::spawn(pipe);
     }
-    let body = match request.method == Method::CONNECT && head.status == StatusCode::OK {
+    let body = match request.method == Method::CONNECT && head.status() == StatusCode::OK {
         true => Incoming::shut(Some(receiving)),
-        false => Incoming::new(Some(receiving), head.length),
+        false => Incoming::new(Some(receiving), length),
     };
-    let mut response = Response::new(body);
-    *response.status_mut() = head.status;
-    *response.version_mut() = Version::HTTP_2;
-    *response.headers_mut() = head.fields;
-    Ok(response)
+    Ok(Reply { head, body })
 }

@@ -12,7 +12,7 @@ mod http2_request;
 pub mod idle;
 pub(crate) mod private;
 mod protocol;
-mod received;
+pub(crate) mod received;
 mod resets;
 pub mod simple;
 pub mod warm_up;
@@ -26,29 +26,21 @@ pub use received::Received;
 
 use crate::body::Body;
 use crate::message::headers;
-use crate::protocol::h1::{FastRequest, Interim, Source};
+use crate::message::name::Name;
+use crate::message::request::RequestHead;
+use crate::message::response::{Reply, ResponseHead};
+use crate::net::tls::upstream::UpstreamTls;
+use crate::protocol::h1::Interim;
 use crate::scheduling::wheel::Wheel;
 use connect::Connector;
-use delivery::{Awaited, Delivery};
-use http::{HeaderMap, Request, Response, StatusCode, Version};
+use delivery::Delivery;
+use http::{Request, Response, StatusCode, Version};
 use http1::Http1;
 use http2::Http2;
-use policy::admission::retry::{Attempts, Repeat};
 use runtime::net::fds::Budget;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
-use tokio::time::Instant;
 use tokio_util::either::Either;
-
-/// The outcome of sending a fast request.
-pub enum FastOutcome {
-    /// A response on the fast path.
-    Fast(Source, Home),
-    /// A response on the general path or an error, and the request as sent.
-    General(Box<Result<Response<Received>, SendError>>, FastRequest),
-    /// No pooled connection worked. The general path may send the request.
-    NotSent(FastRequest),
-}
 
 /// The connections of one worker. Clones share it.
 #[derive(Clone)]
@@ -97,61 +89,53 @@ impl Pool {
         self.shared.http1.sweep().await;
     }
 
-    /// Sends a request to `address`: as h2c if its version is 2, and otherwise as HTTP/1.1. With an
-    /// [`UpstreamTls`](crate::net::tls::upstream::UpstreamTls) among its extensions, a new connection uses TLS.
+    /// Sends a request to `address`: as h2c if its version is 2, and otherwise as HTTP/1.1. The head is completed for
+    /// that version.
     ///
     /// # Errors
     /// A dead pooled connection is no error, but is retried where that is safe. [`SendError::NotSent`] describes the
     /// last attempt only, and `delivery` has the earlier ones.
     #[doc(hidden)]
-    #[inline]
-    pub fn deliver(
+    #[inline(always)]
+    pub fn forward<'a>(
+        &'a self,
+        address: SocketAddr,
+        head: &'a mut RequestHead,
+        body: Body,
+        delivery: &'a mut Delivery,
+    ) -> impl Future<Output = Result<Reply<Received>, SendError>> {
+        if head.version == Version::HTTP_2 {
+            let http2 = if delivery.is_exclusive { &self.shared.exclusive_http2 } else { &self.shared.http2 };
+            return Either::Left(http2.send(address, head, body, delivery, self));
+        }
+        Either::Right(self.shared.http1.send(address, head, body, delivery, self))
+    }
+
+    /// [`Pool::forward`] in the `http` crate's types, for probes and scrapes. With an [`UpstreamTls`] among the request's
+    /// extensions, a new connection uses TLS.
+    #[doc(hidden)]
+    pub async fn deliver(
         &self,
         address: SocketAddr,
         request: Request<Body>,
         delivery: &mut Delivery,
-    ) -> impl Future<Output = Result<Response<Received>, SendError>> {
-        if request.version() == Version::HTTP_2 {
-            let http2 = if delivery.is_exclusive { &self.shared.exclusive_http2 } else { &self.shared.http2 };
-            return Either::Left(http2.send(address, request, delivery, self));
-        }
-        Either::Right(self.shared.http1.send(address, request, delivery, self))
+    ) -> Result<Response<Received>, SendError> {
+        let (parts, body) = request.into_parts();
+        delivery.tls = parts.extensions.get::<Arc<UpstreamTls>>().cloned();
+        self.forward(address, &mut RequestHead::from(&parts), body, delivery).await.map(Response::from)
     }
 
-    /// Makes a fast request's first attempts, on pooled connections, and counts them in `attempts`.
-    #[doc(hidden)]
-    #[inline]
-    pub fn send_fast<'a>(
-        &self,
-        address: SocketAddr,
-        request: FastRequest,
-        attempts: &'a mut Attempts,
-        awaited: &'a mut Awaited,
-        now: Instant,
-    ) -> impl Future<Output = FastOutcome> + use<'a> {
-        let repeat = request.repeat();
-        self.send_fast_with(address, request, repeat, attempts, awaited, now)
-    }
-
-    #[inline]
-    pub(crate) fn send_fast_with<'a>(
-        &self,
-        address: SocketAddr,
-        request: FastRequest,
-        repeat: Repeat,
-        attempts: &'a mut Attempts,
-        awaited: &'a mut Awaited,
-        now: Instant,
-    ) -> impl Future<Output = FastOutcome> + use<'a> {
-        self.shared.http1.clone().call(address, request, repeat, attempts, awaited, now)
+    /// Whether an HTTP/1 connection to `address` is idle.
+    pub(crate) fn has_idle(&self, address: SocketAddr) -> bool {
+        self.shared.http1.has_idle(address)
     }
 }
 
 /// Forwards a 1xx response, except the `100` that our own `Expect` asked for: the
 /// client gets that one when its body is first read.
-fn pass_on(interim: &Interim, expects: bool, status: StatusCode, mut fields: HeaderMap) {
-    if !(expects && status == StatusCode::CONTINUE) {
-        headers::to_client(&mut fields, false, false);
-        interim.send(status, &fields);
+fn pass_on(client: &Interim, request: &RequestHead, mut response: ResponseHead) {
+    if !(request.has(Name::Expect) && response.status() == StatusCode::CONTINUE) {
+        headers::to_client(&mut response, false, false);
+        client.send_fields(response.status(), &response);
     }
 }

@@ -13,15 +13,15 @@ use tokio::time::Instant;
 
 /// The body of a response. Dropped before its end, it ends the exchange: the
 /// connection over HTTP/1, the stream over HTTP/2.
-pub struct Received(Source);
+pub struct Received(pub(crate) Source);
 
-enum Source {
+pub(crate) enum Source {
     Http1 { body: h1::Received<Body>, home: Home },
     Http2 { body: http2::Incoming, _stream: Stream },
 }
 
 impl Received {
-    pub(super) fn http1(body: h1::Received<Body>, home: Home) -> Received {
+    pub(crate) fn http1(body: h1::Received<Body>, home: Home) -> Received {
         Received(Source::Http1 { body, home })
     }
 
@@ -31,14 +31,33 @@ impl Received {
 
     /// Returns the connection to its pool after the body's end.
     pub fn put_back(self) {
+        self.put_back_at(Instant::now());
+    }
+
+    #[inline]
+    pub(crate) fn put_back_at(self, now: Instant) {
         match self.0 {
             Source::Http1 { mut body, home } => {
                 if let Some(connection) = body.take_idle() {
-                    home.put_back(connection, Instant::now());
+                    home.put_back(connection, now);
                 }
             }
             Source::Http2 { .. } => {}
         }
+    }
+
+    /// See [`h1::Received::splice`].
+    pub(crate) fn splice(&mut self, bytes_max: u64) -> Option<h1::Spliced> {
+        match &mut self.0 {
+            Source::Http1 { body, .. } => body.splice(bytes_max),
+            Source::Http2 { .. } => None,
+        }
+    }
+
+    /// Whether the request's body advances only while this is polled, and has not ended.
+    #[inline]
+    pub(crate) fn is_sending(&self) -> bool {
+        matches!(&self.0, Source::Http1 { body, .. } if body.is_sending())
     }
 
     /// Keeps the request body moving while the response is not read. Over HTTP/2, a task of its own does that.
@@ -61,6 +80,7 @@ impl HttpBody for Received {
     type Data = Bytes;
     type Error = BodyError;
 
+    #[inline]
     fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
         match &mut self.get_mut().0 {
             Source::Http1 { body, .. } => Pin::new(body).poll_frame(cx).map_err(BodyError::from),
@@ -68,6 +88,7 @@ impl HttpBody for Received {
         }
     }
 
+    #[inline]
     fn is_end_stream(&self) -> bool {
         match &self.0 {
             Source::Http1 { body, .. } => body.is_end_stream(),
@@ -75,6 +96,7 @@ impl HttpBody for Received {
         }
     }
 
+    #[inline]
     fn size_hint(&self) -> SizeHint {
         match &self.0 {
             Source::Http1 { body, .. } => body.size_hint(),

@@ -4,7 +4,7 @@
 //! remove the headers in which the browser names it.
 
 use super::head::{bare_host, without_port};
-use super::view::RequestHead;
+use super::request::RequestHead;
 use std::net::IpAddr;
 
 /// The names under which a container engine lets its containers reach this machine.
@@ -19,13 +19,13 @@ pub fn is_loopback_name(name: &str) -> bool {
 
 /// True if the request names this port under a foreign name, as a page does whose name now resolves to loopback
 /// (DNS rebinding).
-pub fn is_rebound(head: &impl RequestHead, port: u16) -> bool {
+pub fn is_rebound(head: &RequestHead, port: u16) -> bool {
     let name = bare_host(head.host());
     names_port(head, port) && !is_loopback_name(&name) && !ENGINE_NAMES.contains(&&*name)
 }
 
 /// True if a browser has sent the request to this port for a page of another origin.
-pub fn is_cross_origin(head: &impl RequestHead, port: u16) -> bool {
+pub fn is_cross_origin(head: &RequestHead, port: u16) -> bool {
     let is_foreign = |origin: &[u8]| origin.strip_prefix(b"http://") != Some(head.host_bytes());
     let is_other_origin = match head.header("sec-fetch-site") {
         Some(site) => site != b"same-origin" && site != b"none",
@@ -35,7 +35,7 @@ pub fn is_cross_origin(head: &impl RequestHead, port: u16) -> bool {
 }
 
 /// A browser names the port that it connects to. A program that passes on its visitor's `Host` names another one.
-fn names_port(head: &impl RequestHead, port: u16) -> bool {
+fn names_port(head: &RequestHead, port: u16) -> bool {
     let host = head.host();
     host[without_port(host).len()..].strip_prefix(':').is_some_and(|number| number.parse() == Ok(port))
 }
@@ -63,6 +63,7 @@ mod tests {
         ] {
             let (name, value) = header.split_once(": ").unwrap();
             let head = Request::get("/").header("host", host).header(name, value).body(()).unwrap().into_parts().0;
+            let head = RequestHead::from(&head);
             assert_eq!((is_rebound(&head, 81), is_cross_origin(&head, 81)), (rebound, cross_origin), "{host} {header}");
         }
     }

@@ -1,7 +1,8 @@
 //! Recognises gRPC calls and their relatives, and reads and writes their `grpc-status`.
 
+use super::fields::Fields;
+use super::name::Name;
 use crate::message::reason_code::ReasonCode;
-use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderName, HeaderValue};
 
 const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
@@ -25,12 +26,12 @@ pub enum Rpc {
 impl Rpc {
     /// The protocol of a request or a response.
     #[inline]
-    pub fn of(fields: &HeaderMap) -> Option<Rpc> {
-        Rpc::of_media_type(fields.get(CONTENT_TYPE)?.as_bytes())
+    pub fn of(fields: &Fields) -> Option<Rpc> {
+        Rpc::of_media_type(fields.get(Name::ContentType)?)
     }
 
     #[inline]
-    pub(crate) fn of_media_type(media_type: &[u8]) -> Option<Rpc> {
+    fn of_media_type(media_type: &[u8]) -> Option<Rpc> {
         let subtype = media_type.strip_prefix(b"application/")?;
         let Some(rest) = subtype.strip_prefix(b"grpc") else {
             return subtype.starts_with(b"connect+").then_some(Rpc::Connect);
@@ -44,22 +45,34 @@ impl Rpc {
 }
 
 /// True for the head of a gRPC call, and for that of its response.
-pub fn is_call(fields: &HeaderMap) -> bool {
+#[inline]
+pub fn is_call(fields: &Fields) -> bool {
     Rpc::of(fields) == Some(Rpc::Grpc)
 }
 
-/// The `grpc-status` in these fields. Anything but the defined codes 0 to 16 is UNKNOWN (2).
+/// The `grpc-status` in trailers.
 pub fn code(fields: &HeaderMap) -> Option<u8> {
-    let code = fields.get(GRPC_STATUS)?.to_str().ok().and_then(|text| text.parse().ok());
-    Some(code.filter(|code| *code <= 16).unwrap_or(2))
+    fields.get(GRPC_STATUS).map(|value| parse(value.as_bytes()))
+}
+
+/// The `grpc-status` in a response's head, which only a call that fails at once has.
+#[inline]
+pub fn code_in_head(fields: &Fields) -> Option<u8> {
+    fields.get(Name::GrpcStatus).map(parse)
+}
+
+/// Anything but the defined codes 0 to 16 is UNKNOWN (2).
+fn parse(value: &[u8]) -> u8 {
+    let code = str::from_utf8(value).ok().and_then(|text| text.parse().ok());
+    code.filter(|code| *code <= 16).unwrap_or(2)
 }
 
 /// The trailers of a call that was cut after its response had begun.
 pub(crate) fn trailers_of_cut_call(reason: ReasonCode) -> HeaderMap {
     let mut fields = HeaderMap::new();
     reason.set_header(&mut fields);
-    set(&mut fields, reason);
     fields.insert(GRPC_STATUS, HeaderValue::from_static(of_cut_call(reason)));
+    fields.insert(GRPC_MESSAGE, HeaderValue::from_static(reason.text()));
     fields
 }
 
@@ -77,14 +90,15 @@ pub(crate) fn connect_name(status: &str) -> &'static str {
     }
 }
 
-pub(crate) fn set(fields: &mut HeaderMap, reason: ReasonCode) {
-    fields.insert(GRPC_STATUS, HeaderValue::from_static(reason.grpc_status().unwrap_or(UNKNOWN)));
-    fields.insert(GRPC_MESSAGE, HeaderValue::from_static(reason.text()));
+pub(crate) fn set(fields: &mut Fields, reason: ReasonCode) {
+    fields.set(Name::GrpcStatus, reason.grpc_status().unwrap_or(UNKNOWN).as_bytes());
+    fields.set_header(GRPC_MESSAGE.as_str(), reason.text().as_bytes());
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use http::header::CONTENT_TYPE;
 
     #[test]
     fn calls_are_known_by_their_content_type() {
@@ -96,7 +110,7 @@ mod tests {
             ("text/plain", false),
         ] {
             let fields = [(CONTENT_TYPE, HeaderValue::from_static(text))].into_iter().collect();
-            assert_eq!(is_call(&fields), is, "{text}");
+            assert_eq!(is_call(&Fields::from_map(&fields)), is, "{text}");
         }
     }
 }

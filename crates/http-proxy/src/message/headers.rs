@@ -1,16 +1,14 @@
 //! Header names, and how headers change at each hop. [`receive`] enforces header trust.
 
-use crate::message::flags::HeaderFlags;
-use crate::message::forwarded::RepeatedHost;
-use crate::message::secret::SECRET;
-use crate::message::trust::Trust;
-use crate::message::view::Headers;
-use crate::message::{forwarded, spelling};
-use bytes::Bytes;
-use http::header::{self, HeaderMap, HeaderName, HeaderValue};
-use http_body::Frame;
+use super::address::AddressText;
+use super::fields::{self, Fields, has_token};
+use super::forwarded::{self, RepeatedHost};
+use super::name::{Name, Names};
+use super::request::RequestHead;
+use super::trust::Trust;
+use http::HeaderName;
 use model::compat::Compat;
-use std::cell::RefCell;
+use std::collections::HashSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -48,63 +46,54 @@ pub const ORIGINAL_HOST: HeaderName = HeaderName::from_static("k-original-host")
 /// Makes a mesh route to the addressed pod instead of load-balancing.
 pub const PASSTHROUGH: HeaderName = HeaderName::from_static("k-passthrough-lb");
 
-const X_FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
-const X_FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
-const X_FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
-const X_FORWARDED_BY: HeaderName = HeaderName::from_static("x-forwarded-by");
-const KEEP_ALIVE: HeaderName = HeaderName::from_static("keep-alive");
-const PROXY_CONNECTION: HeaderName = HeaderName::from_static("proxy-connection");
-
 /// Internal headers, which only trusted peers may set.
-const INTERNAL: [HeaderName; 14] = [
-    SECRET,
-    OFFER,
-    HANDBACK,
-    AWAIT_SLOT,
-    FREE,
-    PROXY,
-    SERVING_REVISION,
-    SERVING_NAMESPACE,
-    PROXY_REQUEST,
-    NETWORK_PROBE,
-    NETWORK_HASH,
-    KUBELET_PROBE,
-    ORIGINAL_HOST,
-    PASSTHROUGH,
-];
-
+pub const INTERNAL: Names = Names::of(&[
+    Name::Secret,
+    Name::Offer,
+    Name::Handback,
+    Name::AwaitSlot,
+    Name::Free,
+    Name::Proxy,
+    Name::ServingRevision,
+    Name::ServingNamespace,
+    Name::ProxyRequest,
+    Name::NetworkProbe,
+    Name::NetworkHash,
+    Name::KubeletProbe,
+    Name::OriginalHost,
+    Name::Passthrough,
+]);
+/// Headers that describe the client, which only trusted proxies may set.
+pub const ORIGIN: Names =
+    Names::of(&[Name::Forwarded, Name::XForwardedBy, Name::XForwardedFor, Name::XForwardedHost, Name::XForwardedProto]);
 /// Headers that belong to one connection.
-static HOP_BY_HOP: [HeaderName; 9] = [
-    header::CONNECTION,
-    KEEP_ALIVE,
-    PROXY_CONNECTION,
-    header::PROXY_AUTHENTICATE,
-    header::PROXY_AUTHORIZATION,
-    header::TE,
-    header::TRAILER,
-    header::TRANSFER_ENCODING,
-    header::UPGRADE,
-];
+pub const HOP_BY_HOP: Names = Names::of(&[
+    Name::Connection,
+    Name::KeepAlive,
+    Name::ProxyConnection,
+    Name::ProxyAuthenticate,
+    Name::ProxyAuthorization,
+    Name::Te,
+    Name::Trailer,
+    Name::TransferEncoding,
+    Name::Upgrade,
+]);
+/// The headers by which an ingress names the revision.
+pub const REVISION: Names = Names::of(&[Name::ServingRevision, Name::ServingNamespace]);
 
-/// Removes the headers that this peer is not trusted to set. Returns the flags from before the removal.
-pub fn receive(fields: &mut HeaderMap, peer: IpAddr, trust: &Trust) -> HeaderFlags {
-    let internal = !trust.peers.contains(peer);
-    let origin = !trust.proxies.contains(peer);
-    let marks = HeaderFlags::of(fields);
-    if internal && marks.have(HeaderFlags::INTERNAL) {
-        for name in &INTERNAL {
-            fields.remove(name);
-        }
+/// Removes the headers that this peer is not trusted to set. Returns the names from before the removal.
+#[inline]
+pub fn receive(fields: &mut Fields, peer: IpAddr, trust: &Trust) -> Names {
+    let received = fields.names();
+    let mut removed = Names::from(Name::Disguised);
+    if received.has(INTERNAL) && !trust.peers.contains(peer) {
+        removed = removed.and(INTERNAL);
     }
-    if origin && marks.have(HeaderFlags::ORIGIN) {
-        for name in [&X_FORWARDED_FOR, &X_FORWARDED_HOST, &X_FORWARDED_PROTO, &X_FORWARDED_BY, &header::FORWARDED] {
-            fields.remove(name);
-        }
+    if received.has(ORIGIN) && !trust.proxies.contains(peer) {
+        removed = removed.and(ORIGIN);
     }
-    if marks.have(HeaderFlags::DISGUISED) {
-        fields.remove_headers(spelling::is_disguised);
-    }
-    marks
+    fields.remove(removed);
+    received
 }
 
 /// When a hop names its peer in `X-Forwarded-For`.
@@ -117,441 +106,144 @@ pub enum NamePeer {
     IfFirst,
 }
 
-impl NamePeer {
-    #[inline]
-    fn apply(self, fields: &mut HeaderMap, peer: IpAddr) {
-        if self == NamePeer::Always || !fields.contains_key(X_FORWARDED_FOR) {
-            forwarded_for(fields, peer);
-        }
-    }
-}
-
 /// Appends the peer to `X-Forwarded-For`, as one line.
-pub fn forwarded_for(fields: &mut HeaderMap, peer: IpAddr) {
-    const LINE_BYTES_USUAL: usize = 64;
-    let Some(peer) = peer_line(peer) else { return };
-    let mut earlier = match fields.entry(X_FORWARDED_FOR) {
-        header::Entry::Occupied(earlier) => earlier,
-        header::Entry::Vacant(vacant) => {
-            vacant.insert(peer);
-            return;
-        }
-    };
-    let mut line = Vec::with_capacity(LINE_BYTES_USUAL);
-    // Bytes that are no text cannot be an address list, so such a line is dropped.
-    for text in earlier.iter().filter_map(|value| value.to_str().ok()) {
-        line.extend_from_slice(text.as_bytes());
-        line.extend_from_slice(b", ");
+pub fn add_peer(fields: &mut Fields, peer: IpAddr, naming: NamePeer) {
+    let peer = AddressText::of(peer);
+    if !fields.has(Name::XForwardedFor) {
+        fields.append(Name::XForwardedFor, peer.as_bytes());
+    } else if naming == NamePeer::Always {
+        // Bytes that are no text cannot be an address list, so such a line is dropped.
+        fields.join(Name::XForwardedFor, b", ", <[u8]>::is_ascii, Some(peer.as_bytes()));
     }
-    line.extend_from_slice(peer.as_bytes());
-    if let Ok(line) = HeaderValue::from_bytes(&line) {
-        earlier.insert(line);
-    }
-}
-
-thread_local! {
-    static PEER: RefCell<Option<(IpAddr, HeaderValue)>> = const { RefCell::new(None) };
-}
-
-/// The peer's address as a header value. The last one is cached, since most requests come from few
-/// peers.
-#[doc(hidden)]
-pub fn peer_line(peer: IpAddr) -> Option<HeaderValue> {
-    let peer = peer.to_canonical();
-    PEER.with_borrow_mut(|last| match last {
-        Some((address, line)) if *address == peer => Some(line.clone()),
-        _ => {
-            let line = HeaderValue::try_from(peer.to_string()).ok()?;
-            *last = Some((peer, line.clone()));
-            Some(line)
-        }
-    })
 }
 
 /// Removes hop-by-hop headers, except `TE: trailers` and an upgrade request.
-pub fn strip_hop_by_hop(fields: &mut HeaderMap) {
-    strip(fields, HeaderFlags::of(fields));
-}
-
-/// Optimized for the common heads: no such header, only `Connection: keep-alive`, or gRPC's `TE: trailers`.
-fn strip(fields: &mut HeaderMap, marks: HeaderFlags) {
-    if marks.have(HeaderFlags::RARE_HOP) || (marks.have(HeaderFlags::TE) && !is_te_trailers_only(fields)) {
-        return strip_all(fields);
-    }
-    if marks.have(HeaderFlags::HOP) {
-        fields.remove(header::TRANSFER_ENCODING);
-    }
-    if marks.have(HeaderFlags::CONNECTION) {
-        let names_no_header = |value: &HeaderValue| [&b"keep-alive"[..], b"close"].contains(&value.as_bytes());
-        if fields.get_all(header::CONNECTION).iter().all(names_no_header) {
-            fields.remove(header::CONNECTION);
-        } else {
-            strip_all(fields);
-        }
+#[inline]
+pub fn strip_hop_by_hop(fields: &mut Fields) {
+    if fields.has(HOP_BY_HOP) {
+        strip_present(fields);
     }
 }
 
-fn is_te_trailers_only(fields: &HeaderMap) -> bool {
-    let mut lines = fields.get_all(header::TE).iter();
-    lines.next().is_some_and(|line| line == "trailers") && lines.next().is_none()
-}
-
-fn strip_all(fields: &mut HeaderMap) {
-    // Comparing the few names of a head costs less than hashing each of ours.
-    let mut present = [false; HOP_BY_HOP.len()];
-    let mut has_connection = false;
-    let mut has_te = false;
-    for name in fields.keys() {
-        if let Some(at) = HOP_BY_HOP.iter().position(|hop| hop == name) {
-            present[at] = true;
-            has_connection |= name == header::CONNECTION;
-            has_te |= name == header::TE;
-        }
-    }
-    let upgrade = if has_connection { upgrade_protocol(fields) } else { None };
-    let trailers = has_te && fields.get_all(header::TE).iter().any(|value| has_token(value, "trailers"));
-    if has_connection {
-        let named = named_in_connection(fields);
-        // Without its host or its length it would be another request.
-        let removable = named.iter().filter(|name| **name != header::HOST && **name != header::CONTENT_LENGTH);
-        removable.for_each(|name| drop(fields.remove(name)));
-    }
-    for (name, _) in HOP_BY_HOP.iter().zip(present).filter(|(_, is_present)| *is_present) {
-        fields.remove(name);
-    }
-    if trailers {
-        fields.insert(header::TE, HeaderValue::from_static("trailers"));
+fn strip_present(fields: &mut Fields) {
+    let accepts_trailers = fields.get_all(Name::Te).any(|value| has_token(value, b"trailers"));
+    let upgrade = upgrade_protocol(fields).map(<[u8]>::to_vec);
+    remove_named_in_connection(fields);
+    fields.remove(HOP_BY_HOP);
+    if accepts_trailers {
+        fields.append(Name::Te, b"trailers");
     }
     if let Some(protocol) = upgrade {
-        fields.insert(header::CONNECTION, HeaderValue::from_static("Upgrade"));
-        fields.insert(header::UPGRADE, protocol);
+        fields.append(Name::Connection, b"Upgrade");
+        fields.append(Name::Upgrade, &protocol);
     }
+}
+
+#[inline]
+pub(crate) fn remove_named_in_connection(fields: &mut Fields) {
+    let names_no_header = |line: &[u8]| line.eq_ignore_ascii_case(b"keep-alive") || line == b"close";
+    if !fields.get_all(Name::Connection).all(names_no_header) {
+        remove_named(fields);
+    }
+}
+
+#[cold]
+fn remove_named(fields: &mut Fields) {
+    let lines = fields.get_all(Name::Connection).flat_map(|line| line.split(|byte| *byte == b','));
+    // A set, because a head may name as many headers as it has.
+    let named: HashSet<_> = lines.map(|name| name.trim_ascii().to_ascii_lowercase()).collect();
+    // Without its host or its length it would be another request.
+    let is_removable = |name| name != Name::Host && name != Name::ContentLength;
+    fields.remove_if(|field| is_removable(field.name) && named.contains(&field.spelled.to_ascii_lowercase()));
 }
 
 /// The protocol that a request or a 101 response switches to.
-pub fn upgrade_protocol(fields: &HeaderMap) -> Option<HeaderValue> {
-    let requested = fields.get_all(header::CONNECTION).iter().any(|value| has_token(value, "upgrade"));
-    if requested { fields.get(header::UPGRADE).cloned() } else { None }
+#[inline]
+pub fn upgrade_protocol(fields: &Fields) -> Option<&[u8]> {
+    let protocol = fields.get(Name::Upgrade)?;
+    fields.get_all(Name::Connection).any(|value| has_token(value, b"upgrade")).then_some(protocol)
 }
 
 /// Whether a response is a stream of server-sent events.
-#[doc(hidden)]
 #[inline]
-pub fn is_event_stream(fields: &HeaderMap) -> bool {
-    fields.get(header::CONTENT_TYPE).is_some_and(|media_type| media_type.as_bytes().starts_with(b"text/event-stream"))
+pub fn is_event_stream(fields: &Fields) -> bool {
+    fields.get(Name::ContentType).is_some_and(|media_type| media_type.starts_with(b"text/event-stream"))
+}
+
+/// True unless Knative would flush each piece of this response.
+pub fn is_withheld_by_knative(fields: &Fields) -> bool {
+    fields.has(Name::ContentLength) && !is_event_stream(fields)
 }
 
 /// The idle timeout that a server advertises (`Keep-Alive: timeout=5`, in seconds).
-pub fn keep_alive_timeout(fields: &HeaderMap) -> Option<Duration> {
-    timeout_in(fields.get(&KEEP_ALIVE)?.as_bytes())
-}
-
-/// Parses the timeout from the header's value.
-pub(crate) fn timeout_in(value: &[u8]) -> Option<Duration> {
-    let text = std::str::from_utf8(value).ok()?;
+#[inline]
+pub fn keep_alive_timeout(fields: &Fields) -> Option<Duration> {
+    let text = str::from_utf8(fields.get(Name::KeepAlive)?).ok()?;
     let of_timeout = |part: &str| part.trim().strip_prefix("timeout=")?.trim().parse().ok();
     text.split(',').find_map(of_timeout).map(Duration::from_secs)
 }
 
-fn named_in_connection(fields: &HeaderMap) -> Vec<HeaderName> {
-    let lines = fields.get_all(header::CONNECTION).iter().filter_map(|value| value.to_str().ok());
-    lines.flat_map(|line| line.split(',')).filter_map(|name| name.trim().parse().ok()).collect()
-}
-
-fn has_token(value: &HeaderValue, token: &str) -> bool {
-    value.to_str().is_ok_and(|text| text.split(',').any(|part| part.trim().eq_ignore_ascii_case(token)))
-}
-
-/// The sidecar's changes towards the app. [`crate::message::target::to_app`] restores the host. `marks`
-/// must be a superset of the head's flags.
-pub fn to_app(fields: &mut HeaderMap, marks: HeaderFlags, peer: IpAddr, compat: Compat) {
-    to_app_without_peer(fields, marks, compat, RepeatedHost::Kept);
-    add_peer(fields, marks, peer, NamePeer::Always);
-}
-
-/// The part of [`to_app`] that adds the peer to `X-Forwarded-For`.
-#[doc(hidden)]
-pub fn add_peer(fields: &mut HeaderMap, marks: HeaderFlags, peer: IpAddr, naming: NamePeer) {
-    if marks.have(HeaderFlags::ORIGIN) {
-        naming.apply(fields, peer);
-    } else if let Some(line) = peer_line(peer) {
-        fields.append(X_FORWARDED_FOR, line);
-    }
-}
-
-/// [`to_app`] without [`add_peer`].
+/// The sidecar's changes towards the app, except for [`add_peer`].
 #[inline]
-#[doc(hidden)]
-pub fn to_app_without_peer(fields: &mut HeaderMap, marks: HeaderFlags, compat: Compat, repeated_host: RepeatedHost) {
-    if marks.have(HeaderFlags::ORIGIN) {
-        forwarded::add_with(fields, compat, repeated_host);
+pub fn to_app(head: &mut RequestHead, compat: Compat, repeated_host: RepeatedHost) {
+    const HIDDEN: Names = Names::of(&[Name::Offer, Name::AwaitSlot, Name::Secret]).and(REVISION);
+    head.restore_host();
+    head.is_https = false;
+    if head.has(ORIGIN) {
+        let omits_quoted_host =
+            repeated_host == RepeatedHost::LeftOut && head.get(Name::XForwardedHost) == Some(head.host_bytes());
+        forwarded::add(head, compat, omits_quoted_host);
     }
-    if marks.have(HeaderFlags::OURS) {
-        fields.remove(OFFER);
-        fields.remove(AWAIT_SLOT);
-        fields.remove(SECRET);
-        if compat == Compat::Better {
-            // An app that echoes headers would otherwise let a client take a lease.
-            fields.remove(LEASE);
-        }
-        fields.remove(SERVING_REVISION);
-        fields.remove(SERVING_NAMESPACE);
-    }
-    strip(fields, marks);
+    // An app that echoes headers would otherwise let a client take a lease.
+    head.remove(if compat == Compat::Better { HIDDEN.with(Name::Lease) } else { HIDDEN });
+    strip_hop_by_hop(head);
 }
 
-/// What the activator changes on the way to a pod.
-pub fn to_pod(fields: &mut HeaderMap, peer: IpAddr, host: Option<HeaderValue>) {
-    remove_revision(fields);
-    before_routing(fields, peer, host);
-}
-
-/// Removes the headers by which an ingress names the revision.
-pub fn remove_revision(fields: &mut HeaderMap) {
-    fields.remove(SERVING_REVISION);
-    fields.remove(SERVING_NAMESPACE);
-}
-
-/// [`to_pod`] without [`remove_revision`], because routing still reads those headers.
-pub fn before_routing(fields: &mut HeaderMap, peer: IpAddr, host: Option<HeaderValue>) {
-    before_routing_with(fields, peer, host, NamePeer::Always);
-}
-
-#[doc(hidden)]
-pub fn before_routing_with(fields: &mut HeaderMap, peer: IpAddr, host: Option<HeaderValue>, naming: NamePeer) {
-    let marks = HeaderFlags::of(fields);
-    if marks.have(HeaderFlags::OURS) {
-        fields.remove(NETWORK_HASH);
-        // Only the activator sets these, even if the peer is trusted.
-        fields.remove(OFFER);
-        fields.remove(HANDBACK);
-        fields.remove(SECRET);
-    }
+/// The activator's changes before it routes a request. The revision headers stay, because routing reads them.
+#[inline]
+pub fn before_routing(fields: &mut Fields, peer: IpAddr, naming: NamePeer) {
+    // Only the activator sets these, even if the peer is trusted.
+    const OWN: Names = Names::of(&[Name::NetworkHash, Name::Offer, Name::Handback, Name::Secret, Name::ProxyRequest]);
+    fields.remove(OWN);
     // First, so that `Connection` cannot name a header that we add.
-    strip(fields, marks);
-    if fields.get(ORIGINAL_HOST).is_none_or(|host| host.is_empty()) {
-        // Set even if it is empty, as in Knative.
-        fields.insert(ORIGINAL_HOST, host.unwrap_or(HeaderValue::from_static("")));
-    }
-    // We send the `100` ourselves when we first read the body.
-    if marks.have(HeaderFlags::EXPECT) {
-        fields.remove(header::EXPECT);
-    }
-    naming.apply(fields, peer);
-    fields.insert(PROXY_REQUEST, HeaderValue::from_static("activator"));
+    strip_hop_by_hop(fields);
+    add_peer(fields, peer, naming);
+}
+
+/// The headers that a response loses. An app cannot set our reason code either.
+#[inline]
+pub(super) fn hidden_from_client(is_from_app: bool) -> Names {
+    const OF_SIDECAR: Names = Names::of(&[Name::Handback, Name::Proxy, Name::Free]);
+    if is_from_app { OF_SIDECAR.with(Name::Reason) } else { OF_SIDECAR }
 }
 
 /// Removes hop-by-hop and internal headers from a response. A 101 keeps `Connection` and `Upgrade`.
-pub fn to_client(fields: &mut HeaderMap, from_app: bool, switching: bool) {
-    marked_to_client(fields, HeaderFlags::of(fields), from_app, switching);
+#[inline]
+pub fn to_client(fields: &mut Fields, is_from_app: bool, is_switching: bool) {
+    if is_switching || fields.has(Name::Trailer) {
+        strip_with_exceptions(fields, is_switching);
+        return fields.remove(hidden_from_client(is_from_app));
+    }
+    remove_named_in_connection(fields);
+    fields.remove(HOP_BY_HOP.and(hidden_from_client(is_from_app)));
 }
 
-/// [`to_client`] with known flags.
-pub fn marked_to_client(fields: &mut HeaderMap, marks: HeaderFlags, from_app: bool, switching: bool) {
-    match (switching, marks.have(HeaderFlags::RARE_HOP.or(HeaderFlags::TE))) {
-        (false, false) => strip(fields, marks),
-        _ => hop_to_client(fields, switching),
-    }
-    if marks.have(HeaderFlags::ANSWER) {
-        remove_marks(fields, from_app);
-    }
-}
-
-fn hop_to_client(fields: &mut HeaderMap, switching: bool) {
+#[cold]
+fn strip_with_exceptions(fields: &mut Fields, is_switching: bool) {
     // Announced trailers stay announced.
-    let trailers: Vec<HeaderValue> = fields.get_all(header::TRAILER).iter().cloned().collect();
-    strip_all(fields);
-    fields.remove(header::TE);
-    if !switching {
-        fields.remove(header::CONNECTION);
-        fields.remove(header::UPGRADE);
-    }
-    for line in trailers {
-        if let Some(line) = without_marks(line) {
-            fields.append(header::TRAILER, line);
-        }
-    }
-}
-
-/// [`to_client`] for a trailers frame.
-pub fn trailers_to_client(frame: Frame<Bytes>, from_app: bool) -> Frame<Bytes> {
-    match frame.into_trailers() {
-        Ok(mut fields) => {
-            if HeaderFlags::of(&fields).have(HeaderFlags::ANSWER) {
-                remove_marks(&mut fields, from_app);
-            }
-            Frame::trailers(fields)
-        }
-        Err(frame) => frame,
-    }
-}
-
-fn remove_marks(fields: &mut HeaderMap, from_app: bool) {
-    fields.remove(HANDBACK);
-    fields.remove(PROXY);
-    fields.remove(FREE);
-    if from_app {
-        // An app cannot set our reason code.
-        fields.remove(REASON);
-    }
+    let announced = Vec::from_iter(fields.get_all(Name::Trailer).filter_map(without_hidden_names));
+    strip_hop_by_hop(fields);
+    fields.remove(if is_switching { Name::Te.into() } else { HOP_BY_HOP });
+    announced.iter().for_each(|line| fields.append(Name::Trailer, line));
 }
 
 /// A `Trailer` value without the names that we remove.
-fn without_marks(line: HeaderValue) -> Option<HeaderValue> {
-    let is_mark =
-        |name: &str| [HANDBACK, PROXY, FREE, REASON].iter().any(|mark| name.eq_ignore_ascii_case(mark.as_str()));
-    let Ok(text) = line.to_str() else { return Some(line) };
-    let names = || text.split(',').map(str::trim);
-    if !names().any(is_mark) {
-        return Some(line);
+fn without_hidden_names(line: &[u8]) -> Option<Vec<u8>> {
+    let is_hidden = |name: &&str| hidden_from_client(true).has(Name::of(name.as_bytes()));
+    let names = || fields::text(line).unwrap_or("").split(',').map(str::trim);
+    if !names().any(|name| is_hidden(&name)) {
+        return Some(line.to_vec());
     }
-    let rest: Vec<&str> = names().filter(|name| !is_mark(name)).collect();
-    if rest.is_empty() { None } else { HeaderValue::from_str(&rest.join(", ")).ok() }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn map(lines: &[(&str, &str)]) -> HeaderMap {
-        let parsed = lines.iter().map(|(name, value)| (name.parse::<HeaderName>().unwrap(), value.parse().unwrap()));
-        parsed.fold(HeaderMap::new(), |mut fields, (name, value)| {
-            fields.append(name, value);
-            fields
-        })
-    }
-
-    const PEER: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(192, 0, 2, 9));
-
-    fn for_app(fields: &mut HeaderMap, peer: IpAddr, compat: Compat) {
-        let marks = HeaderFlags::of(fields);
-        to_app(fields, marks, peer, compat);
-    }
-
-    #[test]
-    fn each_name_that_is_looked_for_leaves_its_mark() {
-        let of =
-            |name: &HeaderName| HeaderFlags::of(&HeaderMap::from_iter([(name.clone(), HeaderValue::from_static("x"))]));
-        let origin = [X_FORWARDED_FOR, X_FORWARDED_HOST, X_FORWARDED_PROTO, X_FORWARDED_BY, header::FORWARDED];
-        let ours = [OFFER, AWAIT_SLOT, LEASE, SERVING_REVISION, SERVING_NAMESPACE, NETWORK_HASH, HANDBACK];
-        for (names, mark) in [
-            (&INTERNAL[..], HeaderFlags::INTERNAL),
-            (&HOP_BY_HOP, HeaderFlags::HOP.or(HeaderFlags::CONNECTION).or(HeaderFlags::TE)),
-            (&origin, HeaderFlags::ORIGIN),
-            (&ours, HeaderFlags::OURS),
-            (&[HANDBACK, PROXY, FREE, REASON, LEASE], HeaderFlags::ANSWER),
-            (&[header::CONNECTION], HeaderFlags::CONNECTION),
-            (&[NETWORK_PROBE, KUBELET_PROBE], HeaderFlags::PROBE),
-            (&[header::EXPECT], HeaderFlags::EXPECT),
-            (&[header::USER_AGENT], HeaderFlags::AGENT),
-        ] {
-            names.iter().for_each(|name| assert!(of(name).have(mark), "{name}"));
-        }
-        for name in [
-            header::HOST,
-            header::ACCEPT,
-            header::COOKIE,
-            header::DATE,
-            COLD_START,
-            HeaderName::from_static("x-zeroscale-x"),
-        ] {
-            assert_eq!(of(&name), HeaderFlags::default(), "{name}");
-        }
-    }
-
-    #[test]
-    fn an_untrusted_peer_cannot_set_internal_headers() {
-        let mut fields = map(&[("accept", "*/*"), ("x-forwarded-for", "1.2.3.4"), ("forwarded", "for=1.2.3.4")]);
-        for name in &INTERNAL {
-            fields.insert(name, HeaderValue::from_static("forged"));
-        }
-        receive(&mut fields, PEER, &Trust::nobody());
-        assert_eq!(fields, map(&[("accept", "*/*")]));
-    }
-
-    #[test]
-    fn naming_a_proxy_does_not_open_the_internal_headers() {
-        let trust = Trust { proxies: "192.0.2.0/24".parse().unwrap(), ..Trust::nobody() };
-        let mut fields = map(&[("k-proxy-request", "activator"), ("x-forwarded-for", "1.2.3.4")]);
-        receive(&mut fields, PEER, &trust);
-        forwarded_for(&mut fields, PEER);
-        assert_eq!(fields, map(&[("x-forwarded-for", "1.2.3.4, 192.0.2.9")]));
-    }
-
-    #[test]
-    fn headers_of_the_connection_and_those_it_names_go() {
-        let mut fields = map(&[
-            ("connection", "close, x-once"),
-            ("x-once", "1"),
-            ("te", "gzip, trailers"),
-            ("keep-alive", "5"),
-            ("accept", "*/*"),
-        ]);
-        strip_hop_by_hop(&mut fields);
-        assert_eq!(fields, map(&[("accept", "*/*"), ("te", "trailers")]));
-    }
-
-    #[test]
-    fn connection_cannot_remove_host_or_content_length() {
-        let lines = [("host", "shop.example"), ("content-length", "5")];
-        let mut fields = map(&[("connection", "host, content-length"), lines[0], lines[1]]);
-        strip_hop_by_hop(&mut fields);
-        assert_eq!(fields, map(&lines));
-    }
-
-    #[test]
-    fn internal_headers_of_an_app_are_removed_from_trailers_too() {
-        let forged = [("trailer", "X-Sum, x-zeroscale-handback"), ("trailer", "x-zeroscale-reason")];
-        let mut fields = map(&[&forged[..], &[("x-zeroscale-handback", "n full"), ("x-app", "1")]].concat());
-        to_client(&mut fields, true, false);
-        assert_eq!(fields, map(&[("trailer", "X-Sum"), ("x-app", "1")]));
-        let trailers = map(&[("x-zeroscale-handback", "n full"), ("x-zeroscale-reason", "draining"), ("x-sum", "7")]);
-        let of = |from_app| trailers_to_client(Frame::trailers(trailers.clone()), from_app).into_trailers().unwrap();
-        assert_eq!(of(true), map(&[("x-sum", "7")]));
-        assert_eq!(of(false), map(&[("x-zeroscale-reason", "draining"), ("x-sum", "7")]));
-    }
-
-    #[test]
-    fn an_upgrade_request_is_forwarded() {
-        let mut fields = map(&[("connection", "keep-alive, Upgrade"), ("upgrade", "websocket")]);
-        strip_hop_by_hop(&mut fields);
-        assert_eq!(fields, map(&[("connection", "Upgrade"), ("upgrade", "websocket")]));
-        let mut plain = map(&[("upgrade", "websocket")]);
-        strip_hop_by_hop(&mut plain);
-        assert!(plain.is_empty());
-    }
-
-    #[test]
-    fn the_app_sees_no_internal_header() {
-        let mut fields = map(&[
-            ("host", "shop.example"),
-            ("x-zeroscale-offer", "aa"),
-            ("x-zeroscale-lease", "1h"),
-            ("k-proxy-request", "activator"),
-        ]);
-        for_app(&mut fields, PEER, Compat::Better);
-        let seen = map(&[("host", "shop.example"), ("k-proxy-request", "activator"), ("x-forwarded-for", "192.0.2.9")]);
-        assert_eq!(fields, seen);
-    }
-
-    #[test]
-    fn no_offer_or_handback_header_of_even_a_trusted_client_reaches_a_pod() {
-        let mut fields = map(&[
-            ("x-zeroscale-offer", "aa"),
-            ("x-zeroscale-handback", "aa full"),
-            ("k-network-hash", "h"),
-            ("knative-serving-revision", "rev"),
-            ("k-proxy-request", "me"),
-        ]);
-        to_pod(&mut fields, PEER, None);
-        let seen = map(&[("k-original-host", ""), ("k-proxy-request", "activator"), ("x-forwarded-for", "192.0.2.9")]);
-        assert_eq!(fields, seen);
-    }
-
-    #[test]
-    fn an_app_cannot_hand_a_request_back() {
-        let mut fields = map(&[("x-zeroscale-handback", "aa full"), ("trailer", "grpc-status"), ("server", "x")]);
-        to_client(&mut fields, true, false);
-        assert_eq!(fields, map(&[("trailer", "grpc-status"), ("server", "x")]));
-    }
+    let rest = Vec::from_iter(names().filter(|name| !is_hidden(name)));
+    if rest.is_empty() { None } else { Some(rest.join(", ").into()) }
 }

@@ -22,6 +22,13 @@ pub(crate) fn is_valid(host: &[u8]) -> bool {
     }
 }
 
+/// True for a valid host that HTTP/2's `:authority` can hold. One with an escape travels in `Host` instead.
+#[inline]
+pub(crate) fn is_authority(host: &[u8]) -> bool {
+    let is_usual = (1..=255).contains(&host.len()) && !host.iter().any(|byte| matches!(byte, b'%' | b'['));
+    is_valid(host) && (is_usual || http::uri::Authority::try_from(host).is_ok())
+}
+
 /// A lookup table that allows letters, digits and `others`.
 pub(crate) const fn table(others: &[u8]) -> [bool; 256] {
     let mut table = [false; 256];

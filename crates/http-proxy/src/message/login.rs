@@ -1,7 +1,7 @@
 //! Recognises credentials with which a server may log in a whole connection, and not only one request.
 
-use http::HeaderMap;
-use http::header::AUTHORIZATION;
+use super::fields::Fields;
+use super::name::Name;
 
 const SCHEMES: [&[u8]; 4] = [b"ntlm", b"negotiate", b"nego2", b"kerberos"];
 
@@ -14,6 +14,6 @@ pub fn is_connection_bound(value: &[u8]) -> bool {
 
 /// True if a request with these headers may log its connection in.
 #[inline]
-pub fn binds_connection(fields: &HeaderMap) -> bool {
-    fields.get_all(AUTHORIZATION).iter().any(|value| is_connection_bound(value.as_bytes()))
+pub fn binds_connection(fields: &Fields) -> bool {
+    fields.get_all(Name::Authorization).any(is_connection_bound)
 }

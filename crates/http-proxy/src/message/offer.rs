@@ -2,38 +2,44 @@
 //!
 //! The wait is a part of that value because an older sidecar would pass a header of its own on to the app.
 
-use http::HeaderValue;
 use std::time::Duration;
 
+const NONCE_BYTES: usize = 16;
 const WAIT_DIGITS: usize = 10;
 /// About twelve days, which is the most that the digits hold.
 const WAIT_MICROS_MAX: u64 = (1 << (4 * WAIT_DIGITS)) - 1;
 
-/// Returns the value for a request that has `waited` at the activator.
-pub fn value(nonce: [u8; 16], waited: Duration) -> HeaderValue {
-    let mut value = if waited.is_zero() { from_ascii(&nonce) } else { with_wait(nonce, waited) };
-    // HPACK then keeps the value out of its caches, where it would evict the headers that repeat.
-    value.set_sensitive(true);
-    value
+/// The header's value.
+#[derive(Clone, Copy)]
+pub struct Offer {
+    text: [u8; NONCE_BYTES + 1 + WAIT_DIGITS],
+    has_wait: bool,
 }
 
-fn with_wait(nonce: [u8; 16], waited: Duration) -> HeaderValue {
-    let micros = u64::try_from(waited.as_micros()).unwrap_or(u64::MAX).min(WAIT_MICROS_MAX);
-    let mut text = [b'.'; 16 + 1 + WAIT_DIGITS];
-    text[..nonce.len()].copy_from_slice(&nonce);
-    for (place, digit) in text.iter_mut().rev().take(WAIT_DIGITS).enumerate() {
-        *digit = b"0123456789abcdef"[(micros >> (4 * place)) as usize & 0xf];
+impl Offer {
+    /// For a request that has `waited` at the activator. `nonce` must be a token.
+    #[inline]
+    pub fn new(nonce: [u8; NONCE_BYTES], waited: Duration) -> Offer {
+        let mut text = [b'.'; _];
+        text[..NONCE_BYTES].copy_from_slice(&nonce);
+        if !waited.is_zero() {
+            let micros = u64::try_from(waited.as_micros()).unwrap_or(u64::MAX).min(WAIT_MICROS_MAX);
+            for (place, digit) in text.iter_mut().rev().take(WAIT_DIGITS).enumerate() {
+                *digit = b"0123456789abcdef"[(micros >> (4 * place)) as usize & 0xf];
+            }
+        }
+        Offer { text, has_wait: !waited.is_zero() }
     }
-    from_ascii(&text)
-}
 
-fn from_ascii(text: &[u8]) -> HeaderValue {
-    HeaderValue::from_bytes(text).unwrap_or_else(|_| HeaderValue::from_static("0"))
+    #[inline]
+    pub fn as_bytes(&self) -> &[u8] {
+        if self.has_wait { &self.text } else { &self.text[..NONCE_BYTES] }
+    }
 }
 
 /// Returns `None` if the value states no wait.
-pub fn waited(value: &HeaderValue) -> Option<Duration> {
-    let (_nonce, digits) = value.to_str().ok()?.split_once('.')?;
+pub fn waited(value: &[u8]) -> Option<Duration> {
+    let (_nonce, digits) = str::from_utf8(value).ok()?.split_once('.')?;
     let micros = u64::from_str_radix(digits, 16).ok()?;
     Some(Duration::from_micros(micros.min(WAIT_MICROS_MAX)))
 }
@@ -50,10 +56,10 @@ mod tests {
             (Duration::from_micros(1_234_567), Some(Duration::from_micros(1_234_567))),
             (Duration::MAX, Some(longest)),
         ] {
-            assert_eq!(waited(&value(*b"00c0ffee00c0ffee", sent)), read);
+            assert_eq!(waited(Offer::new(*b"00c0ffee00c0ffee", sent).as_bytes()), read);
         }
         for (text, read) in [("a.", None), ("a.xyz", None), ("a.ffffffffffffffff", Some(longest))] {
-            assert_eq!(waited(&HeaderValue::from_static(text)), read);
+            assert_eq!(waited(text.as_bytes()), read);
         }
     }
 }

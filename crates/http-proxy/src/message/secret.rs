@@ -1,6 +1,8 @@
 //! A pod's secret, by which its sidecar recognises the kubelet and the activators.
 
-use http::{HeaderMap, HeaderName, HeaderValue};
+use super::fields::Fields;
+use super::name::Name;
+use http::{HeaderName, HeaderValue};
 use ring::rand::{SystemRandom, generate};
 use std::str::FromStr;
 use std::sync::Arc;
@@ -25,12 +27,12 @@ impl Secret {
     }
 
     /// Whether the request carries it.
-    pub fn is_in(&self, fields: &HeaderMap) -> bool {
-        fields.get(SECRET).is_some_and(|given| self.is(given.as_bytes()))
+    pub fn is_in(&self, fields: &Fields) -> bool {
+        fields.get(Name::Secret).is_some_and(|given| self.is(given))
     }
 
     /// Takes the same time wherever the first difference is.
-    pub(crate) fn is(&self, given: &[u8]) -> bool {
+    fn is(&self, given: &[u8]) -> bool {
         let own = self.0.as_bytes();
         own.len() == given.len() && own.iter().zip(given).fold(0, |differ, (own, given)| differ | (own ^ given)) == 0
     }

@@ -1,4 +1,4 @@
-//! Header names as CGI and WSGI servers read them: `X_User` is `X-User` there.
+//! The spelling of header names. CGI and WSGI servers read `X_User` as `X-User`.
 
 /// True if apps may take the two names for the same.
 #[inline]
@@ -21,4 +21,16 @@ pub fn describes_client(name: &[u8]) -> bool {
 #[inline]
 pub(crate) fn is_disguised(name: &[u8]) -> bool {
     describes_client(name) && name.contains(&b'_')
+}
+
+/// Spells a name `Like-This`, as Knative does, because some apps are case-sensitive.
+#[inline]
+pub(crate) const fn capitalize(name: &mut [u8]) {
+    let mut starts_word = true;
+    let mut at = 0;
+    while at < name.len() {
+        name[at] = if starts_word { name[at].to_ascii_uppercase() } else { name[at].to_ascii_lowercase() };
+        starts_word = name[at] == b'-';
+        at += 1;
+    }
 }

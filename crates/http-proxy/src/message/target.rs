@@ -1,64 +1,28 @@
-//! Where a request goes on the next hop: request target, host, version.
+//! Validates a request's target, so that routing and the app read the same path in it.
 
-use crate::admission::memory::HeadCharge;
-use crate::message::headers::ORIGINAL_HOST;
-use crate::message::raw_head::RawHead;
-use bytes::Bytes;
-use http::header::{COOKIE, HOST, HeaderMap, HeaderValue};
-use http::request::Parts;
-use http::uri::{PathAndQuery, Scheme, Uri};
-use http::{Method, Version};
-use std::net::SocketAddr;
+use super::host::table;
+use http::uri::PathAndQuery;
 
-/// A request extension with the raw target, present only if the URI had to escape it. The raw target is forwarded.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AsItCame(pub(crate) Bytes);
+/// The longest target that a URI holds.
+pub(crate) const BYTES_MAX: usize = u16::MAX as usize - 1;
 
-impl AsItCame {
-    /// The raw target of `parts`, if it differs from the URI.
-    pub fn of(parts: &Parts) -> Option<&str> {
-        parts.extensions.get::<AsItCame>().and_then(|target| std::str::from_utf8(&target.0).ok())
-    }
-
-    /// Removes the extensions that belong to the client's connection.
-    pub fn alone(parts: &mut Parts) {
-        let has_raw_head = parts.extensions.get::<RawHead>().is_some();
-        if parts.extensions.len() == usize::from(has_raw_head) {
-            return;
-        }
-        let target = parts.extensions.remove::<AsItCame>();
-        let charge = parts.extensions.remove::<HeadCharge>();
-        let raw = parts.extensions.remove::<RawHead>();
-        parts.extensions.clear();
-        if let Some(raw) = raw {
-            parts.extensions.insert(raw);
-        }
-        if let Some(target) = target {
-            parts.extensions.insert(target);
-        }
-        if let Some(charge) = charge {
-            parts.extensions.insert(charge);
-        }
-    }
-}
-
-/// The path and query to send upstream. Need not be UTF-8.
-pub(crate) fn on_the_wire(parts: &Parts) -> &[u8] {
-    match parts.extensions.get::<AsItCame>() {
-        Some(target) => &target.0,
-        None => parts.uri.path_and_query().map_or("/", PathAndQuery::as_str).as_bytes(),
-    }
+/// True for the usual target, which needs no escapes.
+#[inline]
+pub(super) fn is_plain(target: &[u8]) -> bool {
+    const PLAIN_BYTES: [bool; 256] = table(b"-._~!$&'()*+,;=:@%/?");
+    target.len() <= BYTES_MAX && target.iter().fold(true, |all, byte| all & PLAIN_BYTES[usize::from(*byte)])
 }
 
 /// Parses an origin-form target. Also returns the raw target if it has bytes that a URI cannot hold.
-pub(crate) fn path_and_query(raw: Bytes) -> Option<(PathAndQuery, Option<AsItCame>)> {
-    if let Ok(path) = PathAndQuery::from_maybe_shared(raw.clone()) {
+#[cold]
+pub(super) fn escape(raw: &[u8]) -> Option<(PathAndQuery, Option<Vec<u8>>)> {
+    if let Ok(path) = PathAndQuery::try_from(raw) {
         return Some((path, None));
     }
     // The URI drops a fragment, so the app must not get what routing has not seen.
     let raw = raw.split(|byte| *byte == b'#').next()?;
     let escaped: String = raw.iter().map(|byte| escaped(*byte)).collect::<Option<_>>()?;
-    Some((escaped.parse().ok()?, Some(AsItCame(Bytes::copy_from_slice(raw)))))
+    Some((escaped.parse().ok()?, Some(raw.to_vec())))
 }
 
 /// Escapes a byte as browsers and Go do. `None` if no target may contain it.
@@ -70,160 +34,18 @@ fn escaped(byte: u8) -> Option<String> {
     }
 }
 
-/// A request's host, from the URI's authority or the `Host` header.
-pub fn host_of(parts: &Parts) -> Option<HeaderValue> {
-    match parts.uri.authority() {
-        Some(authority) => HeaderValue::from_str(authority.as_str()).ok(),
-        None => parts.headers.get(HOST).cloned(),
-    }
-}
-
-/// Addresses a request to a pod. As in Knative, the client's host travels in `K-Original-Host`.
-pub fn to_pod(parts: &mut Parts, pod: SocketAddr) {
-    let host = HeaderValue::from_str(&pod.to_string()).ok();
-    point(parts, host);
-}
-
-/// Sets a request's host, whatever address it is sent to.
-pub fn to_host(parts: &mut Parts, host: HeaderValue) {
-    point(parts, Some(host));
-}
-
-/// Addresses a request to the app: restores the client's host, or uses the app's address if there is none.
-pub fn to_app(parts: &mut Parts, app: SocketAddr) {
-    let is_there =
-        parts.version != Version::HTTP_2 && is_in_origin_form(&parts.uri) && parts.headers.contains_key(HOST);
-    let is_whole = is_there || is_in_http2_form(parts);
-    if is_whole && !parts.headers.contains_key(ORIGINAL_HOST) {
-        return;
-    }
-    let original = parts.headers.remove(ORIGINAL_HOST).filter(|host| !host.is_empty());
-    let host = original.or_else(|| host_of(parts)).or_else(|| HeaderValue::from_str(&app.to_string()).ok());
-    point(parts, host);
-}
-
-fn is_in_origin_form(uri: &Uri) -> bool {
-    uri.authority().is_none() && uri.scheme().is_none() && uri.path_and_query().is_some()
-}
-
-/// Whether the target already has the form that [`point`] would give it.
-fn is_in_http2_form(parts: &Parts) -> bool {
-    let uri = &parts.uri;
-    parts.version == Version::HTTP_2
-        && uri.scheme() == Some(&Scheme::HTTP)
-        && uri.authority().is_some()
-        && uri.path_and_query().is_some()
-        && !parts.headers.contains_key(HOST)
-}
-
-/// Puts a request into another version of HTTP; target and host stay.
-pub fn in_version(parts: &mut Parts, version: Version) {
-    let host = host_of(parts);
-    if std::mem::replace(&mut parts.version, version) == Version::HTTP_2 && version != Version::HTTP_2 {
-        join_cookies(&mut parts.headers);
-    }
-    point(parts, host);
-}
-
-/// Browsers send one header per cookie over HTTP/2, and HTTP/1 allows only one (RFC 9113, section 8.2.3).
-fn join_cookies(headers: &mut HeaderMap) {
-    let cookies: Vec<_> = headers.get_all(COOKIE).iter().map(HeaderValue::as_bytes).collect();
-    if cookies.len() > 1
-        && let Ok(joined) = HeaderValue::try_from(cookies.join(&b"; "[..]))
-    {
-        headers.insert(COOKIE, joined);
-    }
-}
-
-/// Path and query stay as they are, byte for byte. HTTP/1 carries the host as
-/// a field, HTTP/2 in the target.
-fn point(parts: &mut Parts, host: Option<HeaderValue>) {
-    let http2 = parts.version == Version::HTTP_2;
-    if parts.method == Method::CONNECT && parts.uri.path_and_query().is_none() {
-        return;
-    }
-    let path = parts.uri.path_and_query().cloned().unwrap_or_else(|| PathAndQuery::from_static("/"));
-    let mut uri = std::mem::take(&mut parts.uri).into_parts();
-    uri.scheme = None;
-    uri.authority = None;
-    uri.path_and_query = Some(path.clone());
-    if http2 {
-        uri.scheme = Some(Scheme::HTTP);
-        uri.authority = host.as_ref().and_then(|host| host.as_bytes().try_into().ok());
-        parts.headers.remove(HOST);
-        if uri.authority.is_none() {
-            uri.scheme = None;
-            // A valid host that a `Uri` cannot hold, such as one with an escape.
-            parts.headers.extend(host.map(|host| (HOST, host)));
-        }
-    } else if let Some(host) = host {
-        parts.headers.insert(HOST, host);
-    }
-    parts.uri = Uri::from_parts(uri).unwrap_or_else(|_| Uri::from(path));
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use http::Request;
-
-    const POD: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 8012);
-
-    fn parts(target: &str, version: Version, host: Option<&str>) -> Parts {
-        let request = Request::get(target).version(version);
-        let request = host.into_iter().fold(request, |request, host| request.header(HOST, host));
-        request.body(()).unwrap().into_parts().0
-    }
-
-    #[test]
-    fn http1_goes_on_in_origin_form_with_the_path_untouched() {
-        for (target, seen) in
-            [("/a//b/../%2e?x=1;y", "/a//b/../%2e?x=1;y"), ("http://shop.example/p?q", "/p?q"), ("*", "*")]
-        {
-            let mut parts = parts(target, Version::HTTP_11, Some("shop.example"));
-            to_pod(&mut parts, POD);
-            assert_eq!(
-                (parts.uri.to_string().as_str(), &parts.headers[HOST]),
-                (seen, &HeaderValue::from_static("127.0.0.1:8012"))
-            );
-        }
-    }
-
-    #[test]
-    fn another_version_keeps_the_target_and_host() {
-        let mut request = parts("/a?b", Version::HTTP_11, Some("shop.example"));
-        in_version(&mut request, Version::HTTP_2);
-        assert_eq!((request.uri.to_string().as_str(), request.headers.get(HOST)), ("http://shop.example/a?b", None));
-        in_version(&mut request, Version::HTTP_11);
-        assert_eq!(
-            (request.uri.to_string().as_str(), &request.headers[HOST]),
-            ("/a?b", &"shop.example".parse().unwrap())
-        );
-    }
-
-    #[test]
-    fn the_app_sees_the_host_that_the_client_asked_for() {
-        let mut http1 = parts("/", Version::HTTP_11, Some("127.0.0.1:8012"));
-        http1.headers.insert(ORIGINAL_HOST, HeaderValue::from_static("shop.example"));
-        to_app(&mut http1, POD);
-        assert_eq!(http1.headers[HOST], "shop.example");
-        let mut http2 = parts("http://127.0.0.1:8012/x", Version::HTTP_2, None);
-        http2.headers.insert(ORIGINAL_HOST, HeaderValue::from_static("shop.example:81"));
-        to_app(&mut http2, POD);
-        assert_eq!(http2.uri, "http://shop.example:81/x");
-        let mut old = parts("/", Version::HTTP_10, None);
-        to_app(&mut old, POD);
-        assert_eq!(old.headers[HOST], "127.0.0.1:8012");
-    }
 
     #[test]
     fn a_target_that_no_uri_can_hold_is_kept_beside_an_escaped_one() {
-        let raw = |text: &'static str| path_and_query(Bytes::from_static(text.as_bytes()));
+        let raw = |text: &'static str| escape(text.as_bytes());
         let (path, kept) = raw("/a?x=1&y=%22").unwrap();
         assert!(path.as_str() == "/a?x=1&y=%22" && kept.is_none());
         let (path, kept) = raw("/a<b>&c='x'\\%22?y=\"q\"").unwrap();
         assert_eq!(path.as_str(), "/a%3Cb%3E&c='x'%5C%22?y=%22q%22");
-        assert_eq!(kept.unwrap().0, "/a<b>&c='x'\\%22?y=\"q\"");
+        assert_eq!(kept.unwrap(), b"/a<b>&c='x'\\%22?y=\"q\"");
         assert_eq!(raw("/<\u{e4}").unwrap().0.as_str(), "/%3C%C3%A4");
         assert!(raw("/a b").is_none() && raw("/a\x01").is_none());
     }

@@ -1,7 +1,8 @@
 //! The peers that may set internal headers, and those that may set forwarding headers.
 //! [`super::headers::receive`] removes them from everyone else's requests.
 
-use super::view::RequestHead;
+use super::name::Name;
+use super::request::RequestHead;
 use std::borrow::Cow;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::str::FromStr;
@@ -138,11 +139,11 @@ impl Trust {
     /// The client's address: the last in `X-Forwarded-For` that is not a trusted proxy's. If everybody
     /// is trusted, any entry may be forged, and the peer counts.
     #[doc(hidden)]
-    pub fn client(&self, peer: IpAddr, head: &impl RequestHead) -> IpAddr {
+    pub fn client(&self, peer: IpAddr, head: &RequestHead) -> IpAddr {
         if !self.is_listed_proxy(peer) {
             return peer;
         }
-        let mut lines = head.header_values("x-forwarded-for");
+        let mut lines = head.get_all(Name::XForwardedFor);
         let first = lines.next().unwrap_or_default();
         // A service's port leaves the lines as they came, and a proxy may have added its entry as a line of its own.
         let list = lines.fold(Cow::Borrowed(first), |list, line| [&list, line].join(&b',').into());

@@ -1,5 +1,6 @@
 //! The sockets that carry requests, and their TLS.
 
+pub(crate) mod outbox;
 pub(crate) mod proxy_protocol;
 pub mod socket;
 pub(crate) mod syn_filter;

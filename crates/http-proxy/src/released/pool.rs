@@ -66,17 +66,18 @@ pub enum SendError {
 }
 
 impl SendError {
-    pub(super) fn from_current(error: client::SendError) -> SendError {
+    /// `head` is called for the error that gives the request back.
+    pub(super) fn from_current(error: client::SendError, head: impl FnOnce() -> request::Parts) -> SendError {
         match error {
             client::SendError::NotSent { cause } => SendError::NotSent { error: cause.to_string() },
             client::SendError::Broken { cause, at } => SendError::Broken { error: cause.to_string(), at },
-            client::SendError::OtherVersion { head } => SendError::OtherVersion { head },
+            client::SendError::OtherVersion => SendError::OtherVersion { head: Box::new(head()) },
         }
     }
 
     /// The server did not process the request, but the request cannot be retried here.
     pub fn unprocessed() -> SendError {
-        SendError::from_current(client::SendError::unprocessed())
+        SendError::Broken { error: Cause::Unprocessed.to_string(), at: Break::BeforeAnswer }
     }
 
     /// The response for a failure that concerns only this request and not the server's health: a refused stream or an
@@ -97,7 +98,7 @@ impl SendError {
         let current = match self {
             SendError::NotSent { error } => client::SendError::NotSent { cause: error.into() },
             SendError::Broken { error, at } => client::SendError::Broken { cause: error.into(), at },
-            SendError::OtherVersion { head } => client::SendError::OtherVersion { head },
+            SendError::OtherVersion { .. } => client::SendError::OtherVersion,
         };
         (current.reason_code(), current.to_string())
     }
@@ -110,6 +111,17 @@ impl Pool {
         self.probe_protocol(address, Version::HTTP_2).await == Greeting::Http2
     }
 
+    async fn send_with(
+        &self,
+        address: SocketAddr,
+        request: Request<Body>,
+        mut delivery: Delivery,
+    ) -> Result<Response<Received>, SendError> {
+        let (parts, body) = request.into_parts();
+        let sent = self.deliver(address, Request::from_parts(parts.clone(), body), &mut delivery).await;
+        sent.map_err(|error| SendError::from_current(error, || parts))
+    }
+
     /// Sends a request as [`Pool::deliver`] does.
     pub async fn send(
         &self,
@@ -117,7 +129,7 @@ impl Pool {
         request: Request<Body>,
         options: SendOptions,
     ) -> Result<Response<Received>, SendError> {
-        self.deliver(address, request, &mut options.into_delivery(false)).await.map_err(SendError::from_current)
+        self.send_with(address, request, options.into_delivery(false)).await
     }
 
     /// Sends a request to an app, which unlike a sidecar may serve only a few connections at a time.
@@ -127,7 +139,7 @@ impl Pool {
         request: Request<Body>,
         options: SendOptions,
     ) -> Result<Response<Received>, SendError> {
-        self.deliver(address, request, &mut options.into_delivery(true)).await.map_err(SendError::from_current)
+        self.send_with(address, request, options.into_delivery(true)).await
     }
 }
 
@@ -149,7 +161,7 @@ mod tests {
             let current = client::SendError::Broken { cause, at: Break::Answer };
             let refusal = Refusal::for_request_error(&current);
             let reason = (current.reason_code(), current.to_string());
-            let frozen = SendError::from_current(current);
+            let frozen = SendError::from_current(current, || http::Request::new(()).into_parts().0);
             assert_eq!(frozen.request_refusal(), refusal);
             assert_eq!(frozen.into_reason_code(), reason);
         }

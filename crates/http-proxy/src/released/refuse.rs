@@ -84,8 +84,8 @@ impl From<Refusal> for current::Refusal {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::message::convert::RefuseStream;
     use crate::message::headers::REASON;
-    use crate::protocol::http2::RefuseStream;
 
     #[test]
     fn a_released_refusal_keeps_its_reason_and_its_response() {

@@ -33,10 +33,6 @@ impl BlockedWrite {
         self.0 = None;
     }
 
-    pub(crate) fn is_blocked(&self) -> bool {
-        self.0.is_some()
-    }
-
     fn timers(&mut self) -> &mut Timers {
         self.0.get_or_insert_with(|| Box::new(Timers { stall: None, last_chance: None, _counted: Blocked::new() }))
     }

@@ -3,11 +3,11 @@
 use super::serve::stage::{CurrentStage, Stage};
 use crate::client::Pool;
 use crate::client::private::PrivatePool;
+use crate::message::fields::Fields;
 use crate::message::login;
-use crate::message::view::RequestHead;
 use crate::protocol::h1::{DisconnectHint, Guess};
+use crate::scheduling::wheel::Sleep;
 use crate::server::worker::Worker;
-use http::HeaderMap;
 use parking_lot::Mutex;
 use policy::admission::admit::PodKey;
 use std::net::{IpAddr, SocketAddr};
@@ -38,6 +38,8 @@ pub struct Downstream {
     is_of_activator: AtomicBool,
     /// Set once the client has sent credentials that log in a connection.
     login: OnceLock<Box<Login>>,
+    /// The timer of a request that has ended. Reusing it saves setting and cancelling one for each request.
+    spare_timer: Mutex<Option<Box<Sleep>>>,
 }
 
 /// The most revisions for which one connection remembers the pod of its login.
@@ -73,6 +75,7 @@ impl Downstream {
             is_http2: AtomicBool::new(false),
             is_of_activator: AtomicBool::new(false),
             login: OnceLock::new(),
+            spare_timer: Mutex::new(None),
         }
     }
 
@@ -105,6 +108,16 @@ impl Downstream {
     #[inline]
     pub fn had_tls_at_balancer(&self) -> bool {
         self.had_tls_at_balancer
+    }
+
+    #[inline]
+    pub(crate) fn take_timer(&self) -> Option<Box<Sleep>> {
+        self.spare_timer.lock().take()
+    }
+
+    #[inline]
+    pub(crate) fn keep_timer(&self, timer: Box<Sleep>) {
+        *self.spare_timer.lock() = Some(timer);
     }
 
     pub(crate) fn body_timeout(&self) -> Option<Duration> {
@@ -164,14 +177,14 @@ impl Downstream {
     /// Gives the client upstream connections of its own, if its request may log one in, as NTLM does.
     #[doc(hidden)]
     #[inline]
-    pub fn note_credentials(&self, fields: &HeaderMap) {
+    pub fn note_credentials(&self, fields: &Fields) {
         if login::binds_connection(fields) {
             let new = || Login { connections: PrivatePool::beside(self.worker.pool()), pods: Mutex::default() };
             self.login.get_or_init(|| Box::new(new()));
         }
     }
 
-    /// Whether the client has upstream connections of its own, which only the general path uses.
+    /// Whether the client has upstream connections of its own.
     #[doc(hidden)]
     #[inline]
     pub fn has_login(&self) -> bool {
@@ -181,24 +194,24 @@ impl Downstream {
     /// The pool for a request with these headers.
     #[doc(hidden)]
     #[inline]
-    pub fn pool_for(&self, fields: &HeaderMap) -> &Pool {
-        let login = self.login_of(|| login::binds_connection(fields));
+    pub fn pool_for(&self, fields: &Fields) -> &Pool {
+        let login = self.login_of(fields);
         login.map_or(self.worker.pool(), |login| &login.connections.pool)
     }
 
-    /// Returns the login that a request is a part of, given whether it has such credentials itself.
+    /// Returns the login that a request with these headers is a part of.
     #[inline]
-    fn login_of(&self, has_credentials: impl FnOnce() -> bool) -> Option<&Login> {
+    fn login_of(&self, fields: &Fields) -> Option<&Login> {
         let login = self.login.get()?;
         // An HTTP/2 peer may be a proxy with many clients, so its anonymous requests inherit no login.
-        (self.http2_requests().is_none() || has_credentials()).then_some(login)
+        (self.http2_requests().is_none() || login::binds_connection(fields)).then_some(login)
     }
 
     /// Records that a request with these headers goes to this pod of the revision, if it is a part of a login.
     #[doc(hidden)]
     #[inline]
-    pub fn note_login_pod(&self, fields: &HeaderMap, revision: u64, pod: PodKey) {
-        let Some(login) = self.login_of(|| login::binds_connection(fields)) else { return };
+    pub fn note_login_pod(&self, fields: &Fields, revision: u64, pod: PodKey) {
+        let Some(login) = self.login_of(fields) else { return };
         let mut pods = login.pods.lock();
         pods.retain(|(known, _)| *known != revision);
         if pods.len() == LOGIN_PODS_MAX {
@@ -209,8 +222,8 @@ impl Downstream {
 
     /// Returns the revision's pod that has the login which this request is a part of.
     #[doc(hidden)]
-    pub fn login_pod(&self, head: &impl RequestHead, revision: u64) -> Option<PodKey> {
-        let login = self.login_of(|| head.header_values("authorization").any(login::is_connection_bound))?;
+    pub fn login_pod(&self, fields: &Fields, revision: u64) -> Option<PodKey> {
+        let login = self.login_of(fields)?;
         login.pods.lock().iter().find(|(known, _)| *known == revision).map(|(_, pod)| *pod)
     }
 

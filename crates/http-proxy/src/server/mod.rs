@@ -6,6 +6,7 @@ pub mod client_timeouts;
 pub(crate) mod close;
 pub mod downstream;
 pub mod graceful_close;
+pub mod handled;
 pub mod probe;
 pub mod refusal;
 pub mod serve;

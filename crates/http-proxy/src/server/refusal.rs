@@ -2,12 +2,12 @@
 
 use crate::body::Body;
 use crate::client::SendError;
+use crate::message::convert::{HangUp, RefuseStream};
 use crate::message::grpc_status;
-use crate::message::headers::{HANDBACK, REASON};
+use crate::message::name::Name;
 use crate::message::reason_code::ReasonCode;
+use crate::message::response::Reply;
 use crate::protocol::cause::{Cause, UNPROCESSED};
-use crate::protocol::h1::HangUp;
-use crate::protocol::http2::RefuseStream;
 use crate::server::downstream::Downstream;
 use bytes::Bytes;
 use http::header::{CONNECTION, CONTENT_TYPE, HeaderValue, RETRY_AFTER, X_CONTENT_TYPE_OPTIONS};
@@ -166,29 +166,26 @@ pub fn send_elsewhere(downstream: &Downstream) -> Response<Body> {
 
 /// Converts an error response of ours to gRPC's trailers-only form: status 200, with the outcome in `grpc-status`.
 /// Handbacks and upstream responses are unchanged.
-pub fn as_grpc(response: Response<Body>) -> Response<Body> {
-    let fields = response.headers();
-    let Some(reason) = fields.get(REASON).and_then(|name| ReasonCode::from_name(name.as_bytes())) else {
-        return response;
-    };
-    if reason.grpc_status().is_none() || fields.contains_key(HANDBACK) || grpc_status::is_call(fields) {
-        return response;
+#[inline]
+pub fn as_grpc(reply: Reply<Body>) -> Reply<Body> {
+    let Some(reason) = reply.head.get(Name::Reason).and_then(ReasonCode::from_name) else { return reply };
+    if reason.grpc_status().is_none() || reply.head.has(Name::Handback) || grpc_status::is_call(&reply.head) {
+        return reply;
     }
-    let (mut head, body) = response.into_parts();
-    head.status = StatusCode::OK;
-    let fields = &mut head.headers;
-    for name in [CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS, CONNECTION] {
-        fields.remove(name);
-    }
-    fields.insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
-    grpc_status::set(fields, reason);
-    Response::from_parts(head, body.emptied())
+    let Reply { mut head, body } = reply;
+    head.set_status(StatusCode::OK);
+    head.remove(Name::Connection);
+    head.remove_header(X_CONTENT_TYPE_OPTIONS.as_str());
+    head.set(Name::ContentType, b"application/grpc");
+    grpc_status::set(&mut head, reason);
+    Reply { head, body: body.emptied() }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::message::headers;
+    use crate::message::headers::{HANDBACK, REASON};
 
     #[test]
     fn every_response_of_ours_names_its_reason() {
@@ -197,6 +194,10 @@ mod tests {
             assert_eq!(response.status(), reason.status());
             assert_eq!(response.headers()[headers::REASON], reason.name());
         }
+    }
+
+    fn as_grpc(response: Response<Body>) -> Response<Body> {
+        super::as_grpc(response.into()).into()
     }
 
     #[test]

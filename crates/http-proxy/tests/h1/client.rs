@@ -1,11 +1,12 @@
 //! Our client with apps of all kinds.
 
 use crate::clock::TIMEOUT;
-use crate::raw::{Ended, Raw, scripted};
+use crate::raw::{Ended, Raw, scripted, scripted_once};
+use crate::sent::{Exchange, Options};
 use crate::served::{Out, full, streamed, wheel};
-use http::{HeaderMap, Method, Request, Response, StatusCode};
+use http::{HeaderMap, Request, StatusCode};
 use http_body_util::BodyExt;
-use http_proxy::protocol::h1::{BodyError, Break, Connection, Hold, Options, Outgoing, Received, SendError};
+use http_proxy::protocol::h1::{BodyError, Break, Connection, Hold, Received, SendError};
 use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::task::Poll;
@@ -16,19 +17,6 @@ async fn connect(address: SocketAddr) -> Connection<Out> {
     let socket = TcpStream::connect(address).await.unwrap();
     socket.set_nodelay(true).unwrap();
     Connection::new(socket)
-}
-
-/// Sends a request on a connection that no failure needs back.
-trait Exchange {
-    async fn exchange(self, request: impl Into<Outgoing<Out>>, options: Options<'_>) -> Sent;
-}
-
-type Sent = Result<Response<Received<Out>>, SendError<Out>>;
-
-impl Exchange for Connection<Out> {
-    async fn exchange(self, request: impl Into<Outgoing<Out>>, options: Options<'_>) -> Sent {
-        self.send_general(request.into(), options, &mut None).await.map_err(|failed| failed.error)
-    }
 }
 
 fn request(method: &str, body: Out) -> Request<Out> {
@@ -229,9 +217,8 @@ async fn a_connection_is_used_again_and_a_dead_one_is_noticed_before_anything_is
         assert!(connection.is_stale());
         let sent = connection.exchange(request("POST", full("body").into_body()), Options::default()).await;
         let Err(SendError::NotSent { unsent, .. }) = sent else { panic!("it was sent") };
-        let unsent = unsent.into_request().unwrap();
-        assert_eq!((unsent.method(), unsent.headers()["host"].as_bytes()), (&Method::POST, &b"h"[..]));
-        assert_eq!(unsent.into_body().collect().await.unwrap().to_bytes(), "body");
+        assert_eq!(unsent.begun, None);
+        assert_eq!(unsent.rest.collect().await.unwrap().to_bytes(), "body");
     }
 }
 
@@ -254,8 +241,9 @@ async fn a_body_that_is_held_back_is_held_back_by_the_next_try_too() {
     let mut hold = Hold::UntilContinue;
     let mut expecting = request("POST", full("body").into_body());
     expecting.headers_mut().insert("expect", "100-continue".parse().unwrap());
+    let (parts, body) = expecting.into_parts();
     let options = Options { hold_body: Some(&mut hold), ..Options::default() };
-    let sent = reset().await.exchange(expecting, options).await;
+    let sent = reset().await.exchange(Request::from_parts(parts.clone(), body), options).await;
     let Err(SendError::NotSent { unsent, .. }) = sent else { panic!("it was sent") };
     let address = scripted(|mut raw: Raw| async move {
         raw.until("\r\n\r\n").await;
@@ -266,7 +254,7 @@ async fn a_body_that_is_held_back_is_held_back_by_the_next_try_too() {
     })
     .await;
     let options = Options { hold_body: Some(&mut hold), ..Options::default() };
-    connect(address).await.exchange(*unsent, options).await.unwrap();
+    connect(address).await.exchange(Request::from_parts(parts, *unsent), options).await.unwrap();
 }
 
 #[tokio::test]
@@ -278,16 +266,17 @@ async fn a_request_that_cannot_be_written_comes_back_whole_although_its_body_was
     drop(frames);
     let sent = connection.exchange(request("POST", body), Options::default()).await;
     let Err(SendError::NotSent { unsent, .. }) = sent else { panic!("it was sent") };
-    let unsent = unsent.into_request().unwrap_err();
+    assert!(unsent.begun.is_some());
+    let again = request("POST", full("").into_body()).map(|_| *unsent);
     let address = scripted(|mut raw: Raw| async move {
         let body = raw.until("0\r\n\r\n").await;
         let body = body.split_once("\r\n\r\n").unwrap().1;
         raw.say(format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}", body.len())).await;
     })
     .await;
-    let mut response = connect(address).await.exchange(*unsent, Options::default()).await.unwrap();
+    let mut response = connect(address).await.exchange(again, Options::default()).await.unwrap();
     let text = read(response.body_mut()).await.unwrap().0;
-    assert_eq!(text, "5\r\nbegun\r\na\r\n and ended\r\n0\r\n\r\n");
+    assert_eq!(text, "f\r\nbegun and ended\r\n0\r\n\r\n");
 }
 
 #[tokio::test]
@@ -374,7 +363,7 @@ async fn a_held_body_is_sent_once_it_is_asked_for() {
     assert!(response.body_mut().take_idle().is_some());
     assert!(began.elapsed() >= wish);
     // One that refuses: the body is not touched, and the connection not kept.
-    let address = scripted(|mut raw: Raw| async move {
+    let (address, script) = scripted_once(|mut raw: Raw| async move {
         raw.until("\r\n\r\n").await;
         raw.say("HTTP/1.1 401 Unauthorized\r\nContent-Length: 2\r\n\r\nno").await;
         assert_eq!(raw.rest().await, (String::new(), Ended::Closed));
@@ -383,19 +372,21 @@ async fn a_held_body_is_sent_once_it_is_asked_for() {
     let options = Options { hold_body: Some(&mut Hold::UntilContinue), ..Options::default() };
     let mut response = connect(address).await.exchange(expecting(full("body").into_body()), options).await.unwrap();
     assert_eq!(read(response.body_mut()).await, Ok(("no".to_owned(), false)));
+    drop(response);
+    script.await.unwrap();
 }
 
 #[tokio::test]
 async fn a_request_whose_body_fails_is_broken_off() {
-    let address = scripted(|mut raw: Raw| async move {
-        raw.until("4\r\npart\r\n").await;
-        let (text, _) = raw.rest().await;
-        assert!(!text.contains("0\r\n\r\n"));
-    })
-    .await;
     let (frames, body) = streamed();
     frames.data("part");
-    frames.fail();
+    let (address, script) = scripted_once(|mut raw: Raw| async move {
+        raw.until("4\r\npart\r\n").await;
+        frames.fail();
+        assert_eq!(raw.rest().await.0, "");
+    })
+    .await;
     let sent = connect(address).await.exchange(request("POST", body), Options::default()).await;
     assert!(matches!(sent, Err(SendError::Broken { at: Break::RequestBody, .. })));
+    script.await.unwrap();
 }

@@ -9,6 +9,7 @@ mod early;
 mod gone;
 mod proxy;
 mod raw;
+mod sent;
 mod served;
 mod server;
 mod upgrade;

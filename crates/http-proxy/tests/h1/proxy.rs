@@ -2,10 +2,11 @@
 
 use crate::clock::{NEVER, TIMEOUT};
 use crate::raw::{Ended, Raw, scripted};
+use crate::sent::{Exchange, Options};
 use crate::served::{Out, Server, full, server, wheel, with_status};
 use http::{HeaderMap, Request, Response, StatusCode};
 use http_body_util::BodyExt;
-use http_proxy::protocol::h1::{Connection, Hold, Incoming, Options};
+use http_proxy::protocol::h1::{Connection, Hold, Incoming};
 use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::net::TcpStream;
@@ -20,7 +21,7 @@ async fn forward(app: SocketAddr, mut hold: Hold, request: Request<Incoming>) ->
     };
     let options = Options { on_interim: Some(&mut relay), hold_body: Some(&mut hold), ..Options::default() };
     let request = request.map(|body| body.map_err(|error| error.to_string()).boxed_unsync());
-    let mut response = match Connection::new(socket).send(request, options).await {
+    let mut response = match Connection::new(socket).exchange(request, options).await {
         Ok(response) => response,
         Err(_) => return with_status(502, ""),
     };

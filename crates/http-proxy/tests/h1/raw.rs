@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinHandle;
 
 pub(crate) struct Raw {
     pub(crate) socket: TcpStream,
@@ -128,4 +129,14 @@ where
         }
     });
     address
+}
+
+/// [`scripted`] for one connection. The test must await the handle, or an assertion in the script fails unnoticed.
+pub(crate) async fn scripted_once<F>(script: impl FnOnce(Raw) -> F + Send + 'static) -> (SocketAddr, JoinHandle<()>)
+where
+    F: Future<Output = ()> + Send,
+{
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    (address, tokio::spawn(async move { script(Raw::over(listener.accept().await.unwrap().0)).await }))
 }

@@ -6,8 +6,13 @@ use http::{HeaderMap, HeaderValue, Request, Response};
 use http_body::{Body, Frame};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Full};
-use http_proxy::protocol::h1::{ConnectionOptions, DisconnectHint, End, Guess, Incoming, Settings, serve_connection};
+use http_proxy::message::request::RequestHead;
+use http_proxy::protocol::h1::{
+    ConnectionOptions, DisconnectHint, End, Guess, Handler, Incoming, Settings, serve_connection,
+};
 use http_proxy::scheduling::wheel::Wheel;
+use http_proxy::server::handled::Handled;
+use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -82,6 +87,17 @@ pub(crate) async fn text_of(incoming: Incoming) -> Result<String, String> {
     Ok(text)
 }
 
+struct Closure<H>(H);
+
+impl<H: Fn(Request<Incoming>) -> F, F: Future<Output = Response<Out>>> Handler for Closure<H> {
+    type Body = Out;
+    type Held = Infallible;
+
+    async fn handle(&self, head: RequestHead, body: Incoming) -> Handled<Out, Infallible> {
+        Handled::Reply(self.0(Request::from_parts((&head).into(), body)).await.into())
+    }
+}
+
 pub(crate) struct Server {
     pub(crate) address: SocketAddr,
     pub(crate) drain: watch::Sender<bool>,
@@ -135,7 +151,6 @@ where
                 let conditions = ConnectionOptions {
                     settings: &settings,
                     wheel: &wheel,
-                    fast_path: None,
                     idle_seconds: None,
                     gone: move |hint| if gone(hint) { Guess::Gone } else { Guess::Here },
                 };
@@ -144,7 +159,7 @@ where
                         std::future::pending().await
                     }
                 });
-                let how = match serve_connection(socket, conditions, drain, handler).await {
+                let how = match serve_connection(socket, conditions, drain, Closure(handler)).await {
                     End::Closed => "closed".to_owned(),
                     End::Upgraded => "upgraded".to_owned(),
                     End::Held(_) => "held".to_owned(),

@@ -1,10 +1,11 @@
 //! Connections that leave HTTP behind, on both sides.
 
-use crate::raw::{Ended, Raw, scripted};
+use crate::raw::{Ended, Raw, scripted_once};
+use crate::sent::{Exchange, Options};
 use crate::served::{Out, full, server};
 use http::{Request, Response, StatusCode};
 use http_body_util::BodyExt;
-use http_proxy::protocol::h1::{Connection, Incoming, Options};
+use http_proxy::protocol::h1::{Connection, Incoming};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -53,13 +54,10 @@ async fn bytes_that_a_client_sends_before_the_switch_are_not_lost() {
 
 #[tokio::test]
 async fn what_is_refused_or_not_asked_for_is_no_upgrade() {
-    let server = server(|request: Request<Incoming>| async move {
-        let on_upgrade = request.body().on_upgrade();
-        let asked = on_upgrade.is_some();
-        if let Some(on_upgrade) = on_upgrade {
-            tokio::spawn(async move { assert!(on_upgrade.await.is_err()) });
-        }
-        full(format!("{asked}"))
+    let (sender, mut upgrades) = tokio::sync::mpsc::unbounded_channel();
+    let server = server(move |request: Request<Incoming>| {
+        let asked = request.body().on_upgrade().map(|on_upgrade| sender.send(on_upgrade)).is_some();
+        async move { full(format!("{asked}")) }
     })
     .await;
     let mut client = Raw::connect(server.address).await;
@@ -72,6 +70,7 @@ async fn what_is_refused_or_not_asked_for_is_no_upgrade() {
         client.head().await;
         assert_eq!(client.exactly(asked.len()).await, asked.as_bytes());
     }
+    assert!(upgrades.recv().await.unwrap().await.is_err());
     client.silent(30).await;
 }
 
@@ -91,7 +90,7 @@ async fn a_switch_that_nobody_asked_for_is_no_answer() {
 #[tokio::test]
 async fn the_client_side_keeps_what_came_with_the_switch() {
     for (answer, method) in [("101 Switching Protocols", "GET"), ("200 OK", "CONNECT")] {
-        let address = scripted(move |mut raw: Raw| async move {
+        let (address, script) = scripted_once(move |mut raw: Raw| async move {
             raw.until("\r\n\r\n").await;
             raw.say(format!("HTTP/1.1 {answer}\r\nConnection: Upgrade\r\nUpgrade: x\r\n\r\nbye")).await;
             assert_eq!(raw.exactly(5).await, b"hello");
@@ -103,7 +102,7 @@ async fn the_client_side_keeps_what_came_with_the_switch() {
         let request = Request::builder().method(method).uri(if method == "CONNECT" { "h:1" } else { "/ws" });
         let request = request.header("host", "h").header("connection", "Upgrade").header("upgrade", "x");
         let request = request.body(full("").into_body()).unwrap();
-        let mut response = connection.send(request, Options::default()).await.unwrap();
+        let mut response = connection.exchange(request, Options::default()).await.unwrap();
         assert!(response.body_mut().take_idle().is_none());
         let mut upgraded = response.body_mut().take_upgraded().unwrap();
         upgraded.write_all(b"hello").await.unwrap();
@@ -113,5 +112,6 @@ async fn the_client_side_keeps_what_came_with_the_switch() {
         upgraded.write_all(b" and more").await.unwrap();
         drop(upgraded);
         assert!(response.into_body().frame().await.is_none());
+        script.await.unwrap();
     }
 }

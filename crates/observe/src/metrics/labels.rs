@@ -2,7 +2,7 @@
 
 use super::names::OTHER;
 use super::reading::Attribute;
-use crate::facts::RequestFacts;
+use crate::facts::Arrival;
 
 /// Methods with their own label value. All others share one.
 const METHODS: [&str; 9] = ["CONNECT", "DELETE", "GET", "HEAD", "OPTIONS", "PATCH", "POST", "PUT", "TRACE"];
@@ -70,8 +70,8 @@ impl Labels {
     }
 
     /// A request's labels before its tag and host are interned.
-    pub(super) fn nameless(facts: &RequestFacts<'_>) -> Labels {
-        Labels::new(Method::of(&facts.parts.method), facts.parts.version, facts.tls, OTHER, OTHER)
+    pub(super) fn nameless(arrival: &Arrival<'_>) -> Labels {
+        Labels::new(Method::of(&arrival.head.method), arrival.head.version, arrival.tls, OTHER, OTHER)
     }
 
     pub(crate) fn with_host(self, host: u16) -> Labels {

@@ -27,7 +27,6 @@ pub(crate) use reading::Reading;
 pub(crate) use registry::Registry;
 
 use super::component::Component;
-use http_proxy::message::flags::HeaderFlags;
 use model::compat::Compat;
 use model::moment::Moment;
 use runtime::clock;
@@ -117,22 +116,10 @@ impl Metrics {
     }
 
     /// A request's labels without the status. An activator also omits the host until the revision is known.
-    pub(crate) fn labels(&self, facts: &super::facts::RequestFacts<'_>, flags: HeaderFlags) -> Labels {
+    pub(crate) fn labels(&self, arrival: &super::facts::Arrival<'_>) -> Labels {
         match self.component {
-            Component::Sidecar => self.own.labels(facts, flags),
-            Component::Activator => Labels::nameless(facts),
-        }
-    }
-
-    /// The labels of a fast-path request, which has no route tag.
-    pub(crate) fn fast_labels(&self, method: &http::Method, host: &[u8], tls: bool) -> Labels {
-        let version = http::Version::HTTP_11;
-        match self.component {
-            Component::Sidecar => {
-                let host = self.own.host_by_bytes(host);
-                self.own.labels_of((method, version, tls), host, super::facts::NO_ROUTE)
-            }
-            Component::Activator => Labels::new(labels::Method::of(method), version, tls, names::OTHER, names::OTHER),
+            Component::Sidecar => self.own.labels(arrival),
+            Component::Activator => Labels::nameless(arrival),
         }
     }
 

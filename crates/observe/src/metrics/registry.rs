@@ -4,8 +4,7 @@ use super::histogram::{Bytes, Seconds};
 use super::labels::{Labels, Method, Status};
 use super::names::{NameCache, Names, shortened};
 use crate::component::Component;
-use crate::facts::RequestFacts;
-use http_proxy::message::flags::HeaderFlags;
+use crate::facts::Arrival;
 use model::compat::Compat;
 use parking_lot::Mutex;
 use std::cell::Cell;
@@ -142,10 +141,13 @@ impl Registry {
         self.caches[CACHE.get()].get_or_init(Box::default)
     }
 
-    pub(super) fn labels(&self, facts: &RequestFacts<'_>, flags: HeaderFlags) -> Labels {
-        let parts = facts.parts;
-        let host = self.host(facts.host());
-        self.labels_of((&parts.method, parts.version, facts.tls), host, facts.route_tag(flags))
+    pub(super) fn labels(&self, arrival: &Arrival<'_>) -> Labels {
+        let head = arrival.head;
+        self.labels_of(
+            (&head.method, head.version, arrival.tls),
+            self.host_by_bytes(head.host_bytes()),
+            arrival.route_tag(),
+        )
     }
 
     /// A request's labels, without the status.

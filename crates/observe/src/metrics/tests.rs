@@ -2,7 +2,6 @@ use super::*;
 use crate::facts::RequestFacts;
 use crate::identity::{Identity, Resource};
 use http::{Request, StatusCode};
-use http_proxy::message::flags::HeaderFlags;
 use std::time::Duration;
 
 fn metrics(compat: Compat, depth: Option<Depth>) -> Metrics {
@@ -34,7 +33,7 @@ fn serve(metrics: &Metrics, lines: &[(&str, &str)], status: u16) {
         by_agent: true,
         body_length: Some(0),
     };
-    let labels = metrics.labels(&facts, HeaderFlags::of(&parts.headers));
+    let labels = facts.convert(|arrival| metrics.labels(arrival));
     let span = Duration::from_millis(3);
     metrics.started();
     metrics.own.called(labels, None, status, span, 0);

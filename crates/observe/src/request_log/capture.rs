@@ -1,10 +1,9 @@
 //! The request data kept for its log line.
 
-use crate::facts::RequestFacts;
+use crate::facts::Arrival;
 use crate::identity::Identity;
-use http::{HeaderName, HeaderValue, Method};
-use http_proxy::message::view::RequestHead;
-use http_proxy::protocol::h1::FastRequest;
+use http::{HeaderName, Method};
+use http_proxy::message::name::{Name, Names};
 use std::borrow::Cow;
 use std::net::SocketAddr;
 
@@ -17,18 +16,19 @@ pub(crate) enum Wanted {
 }
 
 impl Wanted {
-    fn has(&self, name: &HeaderName) -> bool {
+    /// The name, if the template reads it.
+    fn find(&self, spelled: &[u8]) -> Option<HeaderName> {
         match self {
-            Wanted::All => true,
-            Wanted::Some(names) => names.contains(name),
+            Wanted::All => HeaderName::from_bytes(spelled).ok(),
+            Wanted::Some(names) => names.iter().find(|name| spelled.eq_ignore_ascii_case(name.as_ref())).cloned(),
         }
     }
 }
 
 /// Headers that Go's server removes from `Request.Header`.
-const TAKEN_OUT: [&str; 3] = ["host", "transfer-encoding", "trailer"];
+const TAKEN_OUT: Names = Names::of(&[Name::Host, Name::TransferEncoding, Name::Trailer]);
 
-/// The parts of a request that its log line needs. Header values share memory with the request.
+/// The parts of a request that its log line needs.
 pub(crate) struct Captured {
     pub(super) method: Method,
     pub(super) target: String,
@@ -36,7 +36,7 @@ pub(crate) struct Captured {
     pub(super) protocol: &'static str,
     pub(super) peer: SocketAddr,
     pub(super) content_length: i64,
-    pub(super) headers: Vec<(HeaderName, HeaderValue)>,
+    pub(super) headers: Vec<(HeaderName, Box<[u8]>)>,
     /// Overrides the trace ID in the headers.
     pub(super) trace: Option<String>,
 }
@@ -51,33 +51,17 @@ pub(crate) struct Entry<'a> {
 }
 
 impl Captured {
-    pub(crate) fn of(facts: &RequestFacts<'_>, wanted: &Wanted) -> Captured {
-        let parts = facts.parts;
-        let kept = parts.headers.iter().filter(|(name, _)| !TAKEN_OUT.contains(&name.as_str()) && wanted.has(name));
+    pub(crate) fn of(arrival: &Arrival<'_>, wanted: &Wanted) -> Captured {
+        let head = arrival.head;
+        let fields = head.iter().filter(|field| !TAKEN_OUT.has(field.name));
+        let kept = fields.filter_map(|field| Some((wanted.find(field.spelled)?, field.value.into())));
         Captured {
-            method: parts.method.clone(),
-            target: facts.target().into_owned(),
-            host: facts.host().to_owned(),
-            protocol: facts.protocol(),
-            peer: facts.peer(),
-            content_length: facts.body_length.map_or(-1, |length| i64::try_from(length).unwrap_or(i64::MAX)),
-            headers: kept.map(|(name, value)| (name.clone(), value.clone())).collect(),
-            trace: None,
-        }
-    }
-
-    pub(super) fn from_fast(request: &FastRequest, peer: SocketAddr, wanted: &[HeaderName]) -> Captured {
-        let kept = request.headers().filter_map(|(name, value)| {
-            let name = wanted.iter().find(|wanted| name.eq_ignore_ascii_case(wanted.as_ref()))?;
-            Some((name.clone(), HeaderValue::from_bytes(value).ok()?))
-        });
-        Captured {
-            method: request.method().clone(),
-            target: request.target().to_owned(),
-            host: request.host().to_owned(),
-            protocol: "HTTP/1.1",
-            peer: SocketAddr::new(peer.ip().to_canonical(), peer.port()),
-            content_length: request.body_bytes() as i64,
+            method: head.method.clone(),
+            target: arrival.target().to_owned(),
+            host: head.host().to_owned(),
+            protocol: arrival.protocol(),
+            peer: arrival.peer(),
+            content_length: arrival.body_length.map_or(-1, |length| i64::try_from(length).unwrap_or(i64::MAX)),
             headers: kept.collect(),
             trace: None,
         }
@@ -96,17 +80,17 @@ impl Captured {
     }
 
     /// Sets a header, if the template reads it.
-    pub(super) fn add(&mut self, wanted: &Wanted, name: &HeaderName, value: &HeaderValue) {
-        if wanted.has(name) {
-            self.headers.retain(|(known, _)| known != name);
-            self.headers.push((name.clone(), value.clone()));
+    pub(super) fn add(&mut self, wanted: &Wanted, name: &str, value: &[u8]) {
+        if let Some(name) = wanted.find(name.as_bytes()) {
+            self.headers.retain(|(known, _)| *known != name);
+            self.headers.push((name, value.into()));
         }
     }
 
     /// Values of a header, in their order.
     pub(super) fn values<'a>(&'a self, name: &'a str) -> impl Iterator<Item = Cow<'a, str>> + 'a {
         let same = move |known: &HeaderName| known.as_str().eq_ignore_ascii_case(name);
-        self.headers.iter().filter(move |(known, _)| same(known)).map(|(_, value)| text(value))
+        self.headers.iter().filter(move |(known, _)| same(known)).map(|(_, value)| String::from_utf8_lossy(value))
     }
 
     /// A header's first value, else empty.
@@ -124,9 +108,4 @@ impl Captured {
             parent => Cow::Owned(parent.split('-').nth(1).unwrap_or("").to_owned()),
         }
     }
-}
-
-/// Replaces invalid UTF-8.
-fn text(value: &HeaderValue) -> Cow<'_, str> {
-    String::from_utf8_lossy(value.as_bytes())
 }

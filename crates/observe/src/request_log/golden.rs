@@ -45,7 +45,7 @@ pub(super) fn captured(template: &Template, target: &str) -> Captured {
     let peer = "1.2.3.4:5".parse().unwrap();
     let facts =
         RequestFacts { parts: &parts, target: Some(target), peer, by_agent: true, tls: false, body_length: None };
-    Captured::of(&facts, template.headers())
+    facts.convert(|arrival| Captured::of(arrival, template.headers()))
 }
 
 fn outcome(row: &Value) -> String {

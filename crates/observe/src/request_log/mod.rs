@@ -29,17 +29,15 @@ pub use program::Template;
 pub(crate) use capture::{Captured, Entry};
 
 use super::component::Component;
-use super::facts::RequestFacts;
+use super::facts::{Arrival, RequestFacts};
 use super::identity::Identity;
 use super::trace::RequestTrace;
 use capture::Wanted;
-use http::{HeaderName, HeaderValue};
-use http_proxy::protocol::h1::FastRequest;
+use http::HeaderName;
 use model::compat::Compat;
 use runtime::telemetry::log_writer::LogWriter;
 use std::cell::RefCell;
 use std::fmt::Write;
-use std::net::SocketAddr;
 
 /// Knative's template when none is configured.
 pub const DEFAULT_TEMPLATE: &str = concat!(
@@ -84,24 +82,13 @@ impl RequestLog {
     }
 
     /// Copies what the template needs from a request.
-    pub(crate) fn capture(&self, facts: &RequestFacts<'_>, trace: Option<&RequestTrace>) -> Captured {
-        Captured { trace: self.trace_id(trace), ..Captured::of(facts, self.template.headers()) }
+    pub(crate) fn capture(&self, arrival: &Arrival<'_>, trace: Option<&RequestTrace>) -> Captured {
+        Captured { trace: self.trace_id(trace), ..Captured::of(arrival, self.template.headers()) }
     }
 
-    /// True unless the template may read a header that the fast path rewrites.
-    pub(crate) fn supports_fast_path(&self) -> bool {
-        matches!(self.template.headers(), Wanted::Some(names) if names.iter().all(FastRequest::preserves))
-    }
-
-    /// [`RequestLog::capture`] for the fast path.
-    pub(crate) fn capture_fast(
-        &self,
-        request: &FastRequest,
-        peer: SocketAddr,
-        trace: Option<&RequestTrace>,
-    ) -> Captured {
-        let wanted = if let Wanted::Some(names) = self.template.headers() { &names[..] } else { &[] };
-        Captured { trace: self.trace_id(trace), ..Captured::from_fast(request, peer, wanted) }
+    /// True if `holds` for every header that the template may read.
+    pub(crate) fn reads_only(&self, holds: impl Fn(&HeaderName) -> bool) -> bool {
+        matches!(self.template.headers(), Wanted::Some(names) if names.iter().all(holds))
     }
 
     /// `None` means that `.TraceID` comes from the request's headers.
@@ -115,7 +102,7 @@ impl RequestLog {
     }
 
     /// Captures a header that the proxy added, if the template reads it.
-    pub(crate) fn capture_header(&self, captured: &mut Captured, name: &HeaderName, value: &HeaderValue) {
+    pub(crate) fn capture_header(&self, captured: &mut Captured, name: &str, value: &[u8]) {
         captured.add(self.template.headers(), name, value);
     }
 
@@ -147,7 +134,7 @@ impl Template {
         who: &Identity,
         compat: Compat,
     ) -> String {
-        let request = Captured::of(facts, self.headers());
+        let request = facts.convert(|arrival| Captured::of(arrival, self.headers()));
         let mut line = String::new();
         self.line(&Entry { request: &request, code, size, seconds, who }, compat, &mut line);
         line

@@ -266,7 +266,7 @@ impl<'a> Run<'a> {
         let found = request.headers.iter().filter(|(known, _)| same(known));
         // Up to Knative 1.20 the default template prints this header instead of `.TraceID`.
         let validate = name.eq_ignore_ascii_case("x-b3-traceid");
-        let values = found.map(|(_, value)| String::from_utf8_lossy(value.as_bytes()));
+        let values = found.map(|(_, value)| String::from_utf8_lossy(value));
         values.filter(|value| !validate || self.accepts_trace_id(value)).collect()
     }
 

@@ -124,7 +124,7 @@ fn the_trace_id_is_b3s_without_a_parent() {
     let template = Template::compile("{{.TraceID}}").unwrap();
     let mut request = captured(&template, "/");
     request.headers.retain(|(name, _)| name != "traceparent");
-    request.headers.push((http::HeaderName::from_static("x-b3-traceid"), http::HeaderValue::from_static("b3id")));
+    request.headers.push((http::HeaderName::from_static("x-b3-traceid"), b"b3id"[..].into()));
     let who = who();
     let entry = Entry { request: &request, code: 200, size: 2, seconds: 0.1, who: &who };
     let mut line = String::new();

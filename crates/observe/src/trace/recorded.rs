@@ -3,7 +3,7 @@
 use super::attributes::{of_method, of_request};
 use super::span::{Kind, Span};
 use crate::component::Component;
-use crate::facts::{RequestFacts, text};
+use crate::facts::Arrival;
 use crate::identity::Identity;
 use crate::metrics::{Attribute, Scope};
 use model::moment::Moment;
@@ -62,21 +62,21 @@ pub(crate) struct Ended<'a> {
 
 impl Recorded {
     pub(super) fn begin(
-        facts: &RequestFacts<'_>,
+        arrival: &Arrival<'_>,
         component: Component,
         server: Context,
         parent: Option<&Context>,
     ) -> Recorded {
-        let method = facts.parts.method.as_str();
-        let target = facts.parts.uri.path_and_query().map_or("", http::uri::PathAndQuery::as_str);
+        let method = arrival.head.method.as_str();
+        let target = arrival.head.target();
         Recorded {
             component,
             parent: parent.map_or([0; 8], |parent| parent.span),
-            state: parent.map_or("", |_| text(&facts.parts.headers, "tracestate")).to_owned(),
+            state: parent.map_or("", |_| arrival.text("tracestate")).to_owned(),
             method: method.to_owned(),
-            attributes: of_request(facts, component),
+            attributes: of_request(arrival, component),
             url: target.to_owned(),
-            protocol: &facts.protocol()["HTTP/".len()..],
+            protocol: &arrival.protocol()["HTTP/".len()..],
             server,
             start: clock::now(),
             done: Vec::with_capacity(4),

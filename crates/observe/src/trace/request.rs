@@ -4,16 +4,12 @@ use super::queue::SpanQueue;
 use super::recorded::{Ended, Recorded};
 use super::sampler::Sampler;
 use crate::component::Component;
-use crate::facts::RequestFacts;
-use http::header::HOST;
-use http_proxy::message::view::{Headers, RequestHead};
-use http_proxy::protocol::h1::FastRequest;
-use http_proxy::server::downstream::Downstream;
+use crate::facts::Arrival;
+use http_proxy::message::fields::Fields;
+use http_proxy::message::name::Name;
 use model::moment::Moment;
 use runtime::telemetry::trace_context::{Context, hex, new_span, new_trace};
 use std::time::Duration;
-
-const TRACEPARENT: &str = "traceparent";
 
 /// One request's trace. When it is not recorded, it still gives the app a
 /// span id of ours.
@@ -25,45 +21,13 @@ pub(crate) struct RequestTrace {
 }
 
 impl RequestTrace {
-    pub(crate) fn begin(facts: &RequestFacts<'_>, component: Component, sampler: Sampler) -> RequestTrace {
-        let header = facts.parts.header(TRACEPARENT);
-        RequestTrace::new(header, sampler, |server, parent| Recorded::begin(facts, component, server, parent))
-    }
-
-    /// Only a sampled request pays for a header map.
-    pub(crate) fn begin_fast(
-        request: &FastRequest,
-        downstream: &Downstream,
-        component: Component,
-        sampler: Sampler,
-    ) -> RequestTrace {
-        RequestTrace::new(request.header(TRACEPARENT), sampler, |server, parent| {
-            let head =
-                http::Request::builder().method(request.method()).uri(request.target()).header(HOST, request.host());
-            let head = request.headers().fold(head, |head, (name, value)| head.header(name, value));
-            let facts = RequestFacts {
-                parts: &head.body(()).unwrap_or_default().into_parts().0,
-                target: None,
-                peer: downstream.peer,
-                by_agent: false,
-                tls: downstream.tls,
-                body_length: Some(request.body_bytes() as u64),
-            };
-            Recorded::begin(&facts, component, server, parent)
-        })
-    }
-
-    fn new(
-        traceparent: Option<&[u8]>,
-        sampler: Sampler,
-        record: impl FnOnce(Context, Option<&Context>) -> Recorded,
-    ) -> RequestTrace {
-        let parent = traceparent.and_then(Context::parse);
+    pub(crate) fn begin(arrival: &Arrival<'_>, component: Component, sampler: Sampler) -> RequestTrace {
+        let parent = arrival.head.get(Name::Traceparent).and_then(Context::parse);
         let trace = parent.map_or_else(new_trace, |parent| parent.trace);
         let sampled = sampler.decides(parent.as_ref(), &trace);
         let flags = parent.map_or(0, |parent| parent.flags);
         let server = Context { trace, span: new_span(), flags }.decided(sampled);
-        let recorded = sampled.then(|| Box::new(record(server, parent.as_ref())));
+        let recorded = sampled.then(|| Box::new(Recorded::begin(arrival, component, server, parent.as_ref())));
         RequestTrace { server, client: server.child(), recorded }
     }
 
@@ -98,18 +62,13 @@ impl RequestTrace {
 
     /// Starts the client span and sets `traceparent`. `upstream` gives the host and port. A repeated
     /// call continues the same span.
-    pub(crate) fn called(
-        &mut self,
-        head: &mut impl Headers,
-        upstream: impl FnOnce() -> (String, u16),
-        named_by_path: bool,
-    ) {
+    pub(crate) fn called(&mut self, head: &mut Fields, upstream: impl FnOnce() -> (String, u16), named_by_path: bool) {
         if let Some(recorded) = &mut self.recorded {
             recorded.waited(None);
             recorded.proxied();
             recorded.called(self.client, upstream, named_by_path);
         }
-        head.set_header(TRACEPARENT, &self.client.header_bytes());
+        head.set(Name::Traceparent, &self.client.header_bytes());
     }
 
     pub(crate) fn answered(&mut self, status: u16) {

@@ -4,10 +4,9 @@ use bytes::Bytes;
 use http::{Request, Response};
 use http_body::Body;
 use http_proxy::net::socket::Socket;
-use http_proxy::protocol::h1::{
-    Answered, ConnectionOptions, DisconnectHint, End, FastRequest, Guess, Incoming, RequestHandler, Resumed, Rules,
-    Settings, resume_connection, serve_connection,
-};
+use http_proxy::protocol::h1::{ConnectionOptions, DisconnectHint, Guess, Incoming, Settings};
+use http_proxy::released::fast_request::{FastRequest, Rules};
+use http_proxy::released::handler::{self, Answered, End, RequestHandler, Resumed};
 use http_proxy::scheduling::wheel::Wheel;
 use std::fmt::Display;
 use std::time::Duration;
@@ -65,7 +64,7 @@ where
     G: Fn(DisconnectHint) -> Guess,
     D: Future<Output = ()> + Unpin,
 {
-    serve_connection(socket, conditions.into(), drain, Adapter(handler))
+    handler::serve(socket.into(), conditions.into_parts(), drain, Adapter(handler))
 }
 
 /// Responds to a queued request, then continues like [`serve`].
@@ -82,12 +81,13 @@ where
     G: Fn(DisconnectHint) -> Guess,
     D: Future<Output = ()> + Unpin,
 {
-    resume_connection(resumed, conditions.into(), drain, Adapter(handler))
+    handler::resume(resumed, conditions.into_parts(), drain, Adapter(handler))
 }
 
-impl<'c, G> From<Conditions<'c, G>> for ConnectionOptions<'c, G> {
-    fn from(Conditions { settings, wheel, gone, plain }: Conditions<'c, G>) -> Self {
-        ConnectionOptions { settings, wheel, gone, fast_path: plain, idle_seconds: None }
+impl<'c, G> Conditions<'c, G> {
+    fn into_parts(self) -> (ConnectionOptions<'c, G>, Option<Rules>) {
+        let Conditions { settings, wheel, gone, plain } = self;
+        (ConnectionOptions { settings, wheel, gone, idle_seconds: None }, plain)
     }
 }
 

@@ -3,9 +3,11 @@
 use http::{Request, Response};
 use http_proxy::body::Body;
 use http_proxy::body::incoming::Incoming;
-use http_proxy::protocol::h1::{Answered, FastRequest, Rules};
+use http_proxy::released::fast_request::{FastRequest, Rules};
+use http_proxy::released::handler::Answered;
+use http_proxy::released::service::{HttpService, serve_port};
 use http_proxy::server::downstream::Downstream;
-use http_proxy::server::serve::{HttpService, Port, Settings, serve_port};
+use http_proxy::server::serve::{Port, Settings};
 use http_proxy::server::worker::Workers;
 use runtime::shutdown::Shutdown;
 use std::sync::Arc;

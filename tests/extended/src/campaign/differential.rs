@@ -25,7 +25,7 @@ pub(super) fn run(mut arguments: Arguments, out: &mut dyn Write) -> Result<Tally
             "{} requests that both served, all the same; {} connections with more than one",
             all.same, all.reused
         )?;
-        writeln!(out, "{} requests that went the short way, and gave the app the same", all.plain)?;
+        writeln!(out, "{} bodies that were the same when taken at once", all.arrived)?;
         writeln!(out, "{} inputs end with one that neither serves", all.refused)?;
         for (what, count) in &all.known {
             writeln!(out, "{count} as meant: {what}")?;

@@ -52,7 +52,7 @@ const GET: Workload = Workload {
     counted: 1000,
     pods: 1,
 };
-/// `TE` is a hop-by-hop header, which the fast path leaves to the general path.
+/// `TE` makes the proxy rewrite the hop-by-hop headers.
 const GENERAL: Workload = Workload { name: "get-general", headers: &[BROWSER[0], ("te", "trailers")], ..GET };
 const GET_CHUNKED: Workload = Workload { name: "get-chunked", response: Payload::Chunked(1024), ..GET };
 const POST_CHUNKED: Workload = Workload { name: "post-chunked", request: Payload::Chunked(1024), ..GET_CHUNKED };

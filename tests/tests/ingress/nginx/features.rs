@@ -286,7 +286,7 @@ async fn a_snippet_can_reduce_x_forwarded_for_to_the_client() {
         let snippet = format!("proxy_set_header X-Forwarded-For {value};");
         let objects = [ingress("web", &[("configuration-snippet", &snippet)])];
         let connection = &mut ours.serve_objects(&objects, Options::default(), |_| vec![ours.apps[0]]).await;
-        // The second request finds a pooled connection, and takes the fast path.
+        // The second request finds a pooled connection.
         for _ in 0..2 {
             let response = get(connection, "web/", &[("x-forwarded-for", "10.0.0.5, 192.0.2.7")]).await;
             assert_eq!(response.seen("x-forwarded-for"), expected);

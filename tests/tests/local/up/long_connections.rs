@@ -14,7 +14,7 @@ const OUTLASTING: Duration = Duration::from_secs(5);
 /// More than the kernel's buffers take.
 const LARGE: usize = 48 << 20;
 
-/// With `te`, a request takes the general path.
+/// `TE` makes the proxy rewrite the hop-by-hop headers.
 const PATHS: [&str; 2] = ["connection: close\r\n", "connection: close\r\nte: trailers\r\n"];
 
 #[tokio::test]
@@ -22,7 +22,7 @@ async fn only_a_request_without_progress_is_cut() {
     let file = File::with(yaml(&[&app("web", "", &format!("progress-timeout={PROGRESS:?}"))]));
     let instance = file.up("").await;
     let ticks = OUTLASTING.as_millis() as usize / 100;
-    // These leave pooled connections, which the fast path needs.
+    // These leave pooled connections.
     let warming: JoinSet<_> = (0..8).map(|_| post(instance.address, "web", "/work/300")).collect();
     warming.join_all().await;
     let upload = async {

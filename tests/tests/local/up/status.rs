@@ -116,7 +116,7 @@ while True:
         until_logged(&instance, &format!("a request failed revision=default/{service}-00001 reason={reason}")).await;
         assert!(output(&instance, &format!("status {service}")).await.contains(&format!("failed       1 {reason}")));
     }
-    // A later request takes the fast path, which counts its failures by itself.
+    // A later request finds the pod ready, and its failure counts too.
     let _ = Request::get("").body(1).send_to("stalled.localhost", instance.address).await;
     let details = async || output(&instance, "status stalled").await;
     poll(TIMEOUT, details, |text| text.contains("failed       2 idle_timeout")).await.unwrap();

@@ -17,7 +17,7 @@ pub(super) struct Request {
     pub(super) script: Script,
 }
 
-/// Takes a request off the fast path.
+/// `TE` makes the proxy rewrite the hop-by-hop headers.
 pub(super) const GENERAL: &str = "te: trailers\r\n";
 
 impl Request {

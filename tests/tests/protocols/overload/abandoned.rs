@@ -18,7 +18,7 @@ const CHUNKED: &str = "POST / HTTP/1.1\r\nhost: a\r\ntransfer-encoding: chunked\
 
 #[derive(Clone, Copy, Debug)]
 enum Leaving {
-    /// On a pooled connection to the app, so on the fast path.
+    /// On a pooled connection to the app.
     Close,
     Reset,
     OnGeneralPath,

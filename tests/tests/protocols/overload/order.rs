@@ -35,7 +35,7 @@ enum Departure {
     FromTheQueue,
     BeforeTheResponse,
     DuringTheResponse,
-    /// With a chunked request, which takes the general path.
+    /// With a chunked request.
     DuringAGeneralResponse,
     AfterTheResponse,
 }

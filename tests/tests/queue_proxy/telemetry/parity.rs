@@ -1,5 +1,4 @@
-//! The fast and the general path produce the same log line and spans.
-//! `TE: trailers` sends a request down the general path.
+//! A log line and spans show the request as it came, whatever the proxy rewrites.
 
 use super::support::{CONFIG, Reply, Server};
 use serde_json::{Value, json};
@@ -10,16 +9,16 @@ use tokio::net::TcpStream;
 const PARENT: &str = "b7ad6b7169203331";
 const TRACE: &str = "0af7651916cd43dd8448eb211c80319c";
 
-/// Sends a request on the general path, then twice on the fast path. Returns the `traceparent`s that the app got.
-async fn send_on_both_paths(config: &Value) -> (SidecarProcess, Vec<String>) {
+/// Sends a request with a hop-by-hop header, then twice without. Returns the `traceparent`s that the app got.
+async fn send_three(config: &Value) -> (SidecarProcess, Vec<String>) {
     let mut app = Server::start(vec![Reply::http(201, &[])], None).await;
     let sidecar = SidecarProcess::start(app.address, &[(CONFIG, &config.to_string()), ("CONTAINER_CONCURRENCY", "1")]);
     let mut client = TcpStream::connect(sidecar.main).await.unwrap();
     let mut parents = Vec::new();
-    for path in ["te: trailers\r\n", "", ""] {
+    for more in ["te: trailers\r\n", "", ""] {
         let request = format!(
             "GET /a?b='c' HTTP/1.1\r\nhost: pod:80\r\nk-original-host: shop\r\nuser-agent: \"x\" <y>\r\nx-tag: 1\r\nX-TAG: 2\r\n\
-             x-forwarded-for: 192.0.2.7\r\ntraceparent: 00-{TRACE}-{PARENT}-01\r\ntracestate: a=b\r\n{path}\r\n"
+             x-forwarded-for: 192.0.2.7\r\ntraceparent: 00-{TRACE}-{PARENT}-01\r\ntracestate: a=b\r\n{more}\r\n"
         );
         client.write_all(request.as_bytes()).await.unwrap();
         assert!(read_head(&mut client).await.contains(" 201 "));
@@ -41,7 +40,7 @@ async fn log_lines_are_equal_even_for_headers_that_the_proxy_rewrites() {
     for (header, shown) in [("X-Tag", "[1 2]"), ("X-Forwarded-For", "[192.0.2.7]"), ("K-Original-Host", "[shop]")] {
         let template =
             default.clone() + &r#"{{.Request.Host}} {{.Request.Header.Values "NAME"}}"#.replace("NAME", header);
-        let (sidecar, _) = send_on_both_paths(&json!({"enableRequestLog": true, "requestLogTemplate": template})).await;
+        let (sidecar, _) = send_three(&json!({"enableRequestLog": true, "requestLogTemplate": template})).await;
         let lines = lines_with(&sidecar, TRACE, 3).await;
         assert!(lines.iter().all(|line| *line == lines[0] && line.ends_with(&format!("pod:80 {shown}"))), "{lines:#?}");
     }
@@ -49,7 +48,7 @@ async fn log_lines_are_equal_even_for_headers_that_the_proxy_rewrites() {
 
 #[tokio::test]
 async fn spans_are_equal_and_the_app_is_the_child_of_one() {
-    let (sidecar, parents) = send_on_both_paths(&json!({"tracing": {"protocol": "stdout"}})).await;
+    let (sidecar, parents) = send_three(&json!({"tracing": {"protocol": "stdout"}})).await;
     let spans: Vec<Value> = lines_with(&sidecar, TRACE, 12).await.iter().map(|line| line.parse().unwrap()).collect();
     assert_eq!(parents.len(), 3);
     for (request, parent) in spans.chunks(4).zip(parents) {

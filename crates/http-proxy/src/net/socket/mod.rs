@@ -44,19 +44,16 @@ impl Socket {
         matches!(self, Socket::Tls(stream) if !stream.get_ref().1.wants_read())
     }
 
-    /// Writes the connection's last bytes. Where possible they share a segment
-    /// with the FIN, which saves both sides a packet and a wake-up.
-    pub(crate) fn poll_write_last(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        if let Socket::Plain(socket) = &*self
-            && let Ok(count) = rustix::net::send(socket, bytes, SendFlags::MORE | SendFlags::NOSIGNAL)
-        {
-            if count == bytes.len() {
-                // Not left to `close`, which discards unsent data if any input is unread.
-                rustix::net::shutdown(socket, Shutdown::Write)?;
-            }
-            return Poll::Ready(Ok(count));
+    /// Tries to write the connection's last bytes so that they share a segment with the FIN, which saves both sides a
+    /// packet and a wake-up. Returns how many it has written.
+    pub(crate) fn try_write_last(&self, bytes: &[u8]) -> usize {
+        let Socket::Plain(socket) = self else { return 0 };
+        let count = rustix::net::send(socket, bytes, SendFlags::MORE | SendFlags::NOSIGNAL).unwrap_or(0);
+        if count == bytes.len() {
+            // Not left to `close`, which discards unsent data if any input is unread. It fails only if the peer is gone.
+            let _ = rustix::net::shutdown(socket, Shutdown::Write);
         }
-        self.poll_write(cx, bytes)
+        count
     }
 
     /// Reads up to `limit` bytes from a ready socket. `None` means that the caller must poll instead.

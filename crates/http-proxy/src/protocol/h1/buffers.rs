@@ -1,8 +1,8 @@
-//! A per-thread pool of read and write buffers. An idle connection holds none.
+//! A per-thread pool of read buffers. An idle connection holds none.
 
 use super::limits::{BUFFER_BYTES, BUFFERS_KEPT, BUFFERS_LENT};
 use crate::admission::memory;
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use std::cell::RefCell;
 use std::collections::VecDeque;
 
@@ -26,6 +26,35 @@ pub(super) fn take(class: usize) -> BytesMut {
     };
     let kept = KEPT.try_with(|kept| kept.borrow_mut().take(class)).ok().flatten();
     kept.unwrap_or_else(|| BytesMut::with_capacity(BUFFER_BYTES[class]))
+}
+
+/// Takes `length` bytes from the front of a read buffer.
+#[inline]
+pub(super) fn split(input: &mut BytesMut, length: usize) -> Bytes {
+    // A buffer that is only shared is lost to the pool while many others are, and a new one costs page faults.
+    if length == input.len() && length > BUFFER_BYTES[0] / 4 {
+        return freeze(std::mem::take(input));
+    }
+    input.split_to(length).freeze()
+}
+
+/// The buffer returns to the pool when the last reference is dropped.
+pub(super) fn freeze(buffer: BytesMut) -> Bytes {
+    Bytes::from_owner(Pooled(buffer))
+}
+
+struct Pooled(BytesMut);
+
+impl AsRef<[u8]> for Pooled {
+    fn as_ref(&self) -> &[u8] {
+        &self.0
+    }
+}
+
+impl Drop for Pooled {
+    fn drop(&mut self) {
+        give(std::mem::take(&mut self.0));
+    }
 }
 
 /// Returns a buffer to the pool.

@@ -27,8 +27,8 @@ pub(super) enum Chunked {
 
 /// One step of decoding a body.
 #[derive(Debug)]
-pub(super) enum Piece<D = Bytes> {
-    Data(D),
+pub(super) enum Piece {
+    Data(Bytes),
     Trailers(HeaderMap),
     End,
     /// More input is needed.
@@ -37,15 +37,6 @@ pub(super) enum Piece<D = Bytes> {
 
 impl Chunked {
     pub(super) fn decode(&mut self, input: &mut BytesMut) -> Result<Piece, &'static str> {
-        self.decode_with(input, |input, length| input.split_to(length).freeze())
-    }
-
-    /// `take` must remove the given number of data bytes from the front of the input.
-    pub(super) fn decode_with<D>(
-        &mut self,
-        input: &mut BytesMut,
-        take: impl FnOnce(&mut BytesMut, usize) -> D,
-    ) -> Result<Piece<D>, &'static str> {
         loop {
             match *self {
                 Chunked::Size => {
@@ -61,7 +52,7 @@ impl Chunked {
                         return Ok(Piece::More);
                     }
                     let here = input.len().min(usize::try_from(left).unwrap_or(usize::MAX));
-                    let data = take(input, here);
+                    let data = input.split_to(here).freeze();
                     let left = left - here as u64;
                     *self = if left == 0 { Chunked::DataEnd } else { Chunked::Data(left) };
                     self.settle(input);

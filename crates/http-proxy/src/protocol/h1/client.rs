@@ -4,22 +4,22 @@ use super::feed::{Fed, Feed};
 use super::inbox::Inbox;
 use super::limits::{ANSWER_HEAD_BYTES_MAX, INTERIM_MAX};
 use super::lines::Scan;
-use super::outbox::Outbox;
-use super::outgoing::{Break, Hold, Options, Outgoing, SendError, framing, write_head};
+use super::outgoing::{Break, Hold, SendError, Unsent, framing, write_head};
 use super::received::Received;
-use super::reply::{self, Head};
-use super::response::with_scratch;
-use super::start::{Start, Started};
+use super::reply::{self, Responded};
+use super::start::Start;
 use crate::admission::memory::Blocked;
+use crate::message::request::RequestHead;
+use crate::message::response::{Reply, ResponseHead};
+use crate::net::outbox::Outbox;
 use crate::net::socket::Socket;
 use crate::net::unread;
 use crate::protocol::cause::Cause;
 use crate::protocol::http2;
 use bytes::Bytes;
-use http::{Method, Response, StatusCode, Version};
+use http::{Method, StatusCode};
 use http_body::Body;
 use std::fmt::Display;
-use std::future::poll_fn;
 use std::io;
 use std::task::{Context, Poll, Waker};
 use tokio::net::TcpStream;
@@ -46,10 +46,22 @@ pub(super) struct Wire<B> {
     pub(super) hold: Hold,
 }
 
-/// A request that got no response. Its connection may still prove that the upstream did not read it.
-pub struct Failed<B> {
-    pub error: SendError<B>,
-    pub(crate) connection: Connection<B>,
+/// A request whose response head is awaited.
+pub struct Call<B> {
+    /// `Ok(None)` once a byte of the request is written.
+    start: Result<Option<Start>, Box<SendError<B>>>,
+    scan: Scan,
+    method: Method,
+    interims: u8,
+    /// The largest head of a response, in bytes.
+    pub head_bytes_max: usize,
+}
+
+impl<B> Call<B> {
+    /// For a request that has been sent.
+    pub(crate) fn sent(method: Method) -> Call<B> {
+        Call { start: Ok(None), scan: Scan::default(), method, interims: 0, head_bytes_max: ANSWER_HEAD_BYTES_MAX }
+    }
 }
 
 impl<B> Connection<B>
@@ -108,96 +120,75 @@ where
             || (!self.is_stale() && self.0.socket.tcp().poll_read_ready(&mut cx).is_pending())
     }
 
-    /// Sends a request and waits for the response head. The response body owns the connection, and keeps sending the
-    /// rest of the request body. Dropping the future leaves the connection in `place`.
+    /// Queues a request. The connection must have been found not to be stale. `hold` applies to a request with
+    /// `Expect: 100-continue`.
     #[doc(hidden)]
-    pub async fn send_general(
-        mut self,
-        outgoing: Outgoing<B>,
-        mut options: Options<'_>,
-        place: &mut Option<Connection<B>>,
-    ) -> Result<Response<Received<B>>, Failed<B>> {
+    #[inline(always)]
+    pub fn begin(&mut self, head: &RequestHead, body: Unsent<B>, hold: Hold) -> Call<B> {
+        let start = self.0.start(head, body, hold).map_err(|error| Box::new(broken(error, Break::RequestBody)));
+        Call { start: start.map(Some), ..Call::sent(head.method.clone()) }
+    }
+
+    /// [`Connection::begin`] on a connection that may be stale.
+    #[doc(hidden)]
+    pub fn begin_if_open(&mut self, head: &RequestHead, body: Unsent<B>, hold: Hold) -> Call<B> {
         // On a new TLS connection, waiting input is a session ticket.
-        if self.0.socket.is_plaintext() && self.is_stale() {
-            return Err(Failed { error: not_sent(outgoing, "the connection is closed"), connection: self });
+        if !self.0.socket.is_plaintext() || !self.is_stale() {
+            return self.begin(head, body, hold);
         }
-        let method = outgoing.parts.method.clone();
-        let hold = options.hold_body.take();
-        let mut no_hold = Hold::No;
-        let hold = hold.unwrap_or(&mut no_hold);
-        let mut start = match self.0.start(outgoing, std::mem::take(hold)) {
-            Ok(start) => Some(start),
-            Err(error) => return Err(Failed { error, connection: self }),
+        self.0.hold = hold;
+        let error = SendError::NotSent { unsent: Box::new(body), cause: "the connection is closed".into() };
+        Call { start: Err(Box::new(error)), ..Call::sent(head.method.clone()) }
+    }
+
+    /// Sends the request, and waits for the head of the final response. `on_interim` gets the others, in order.
+    #[doc(hidden)]
+    pub fn poll_response(
+        &mut self,
+        call: &mut Call<B>,
+        on_interim: &mut dyn FnMut(ResponseHead),
+        cx: &mut Context<'_>,
+    ) -> Poll<Result<Responded, SendError<B>>> {
+        let wire = &mut *self.0;
+        let is_started = match &mut call.start {
+            Ok(Some(start)) => start.poll(wire, cx)?.is_ready(),
+            Ok(None) | Err(_) => true,
         };
-        let mut reader = HeadReader { scan: Scan::default(), method, interims: 0 };
-        let mut sent = None;
-        let wire = self.leave_in(place);
-        let head = poll_fn(|cx| {
-            match start.as_mut().map(|start| start.poll(wire, cx)) {
-                Some(Started::Sent) => sent = start.take(),
-                Some(Started::Waits) | None => {}
-                Some(Started::BodyFailed(error)) => return Poll::Ready(Err(broken(error, Break::RequestBody))),
-                Some(Started::Failed(error)) => {
-                    let failed = start.take().map(|start| start.failed(wire, error));
-                    return Poll::Ready(Err(failed.unwrap_or_else(|| broken("EOF", Break::BeforeAnswer))));
-                }
-            }
-            if start.is_none() {
-                wire.pump(cx).map_err(|error| broken(error, Break::RequestBody))?;
-            }
-            reader.poll(wire, &mut options, cx)
-        })
-        .await;
-        self = Connection::take_from(place);
-        let error = match head {
-            Ok(head) => {
-                let of_request = sent.map(|sent| sent.into_parts().extensions);
-                return Ok(self.respond(head, of_request));
-            }
-            Err(SendError::Broken { cause, at, head: None }) => {
-                SendError::Broken { cause, at, head: sent.or(start).map(|start| Box::new(start.into_parts())) }
-            }
-            Err(error) => error,
-        };
-        *hold = std::mem::take(&mut self.0.hold);
-        Err(Failed { error, connection: self })
+        if is_started {
+            std::mem::replace(&mut call.start, Ok(None)).map_err(|error| *error)?;
+            wire.pump(cx).map_err(|error| broken(error, Break::RequestBody))?;
+        }
+        call.poll_head(wire, on_interim, cx)
+    }
+
+    /// The response, whose body owns the connection and keeps sending the rest of the request body.
+    #[doc(hidden)]
+    #[inline]
+    pub fn into_reply(mut self, Responded { head, decoder, keep_alive, upgrade }: Responded) -> Reply<Received<B>> {
+        if !matches!(self.0.hold, Hold::No) {
+            // The upstream responded without a `100 Continue`.
+            self.0.feed = None;
+            self.0.write_failed = true;
+        }
+        Reply { head, body: Received::new(self, decoder, keep_alive, upgrade) }
+    }
+
+    /// After a failed call: how long the body must still wait, for a retry.
+    #[doc(hidden)]
+    pub fn take_hold(&mut self) -> Hold {
+        std::mem::take(&mut self.0.hold)
+    }
+
+    /// Puts bytes back in front of the input.
+    pub(crate) fn unread(&mut self, bytes: &[u8]) {
+        self.0.inbox.bytes = [bytes, &self.0.inbox.bytes].concat()[..].into();
     }
 
     /// After a close without a response: true on proof that the upstream did not read the request. Under TLS the
     /// request's length on the wire is unknown, so there is none.
     pub(crate) async fn proves_unread(self) -> bool {
         let Wire { socket, inbox, out, write_error, .. } = *self.0;
-        inbox.ended && socket.is_plaintext() && unread::is_proven(socket.tcp(), out.written, write_error).await
-    }
-
-    /// Waits for the head of the response to a fast request that has been sent. Dropping the future leaves the
-    /// connection in `place`.
-    pub(crate) async fn read_response(
-        self,
-        method: Method,
-        mut options: Options<'_>,
-        place: &mut Option<Connection<B>>,
-    ) -> Result<Response<Received<B>>, SendError<B>> {
-        let mut reader = HeadReader { scan: Scan::default(), method, interims: 0 };
-        let wire = self.leave_in(place);
-        let head = poll_fn(|cx| {
-            wire.pump(cx).map_err(|error| broken(error, Break::RequestBody))?;
-            reader.poll(wire, &mut options, cx)
-        });
-        let head = head.await;
-        let connection = Connection::take_from(place);
-        Ok(connection.respond(head?, None))
-    }
-
-    #[inline]
-    pub(super) fn leave_in(self, place: &mut Option<Connection<B>>) -> &mut Wire<B> {
-        &mut place.insert(self).0
-    }
-
-    /// Ends [`Connection::leave_in`].
-    #[inline]
-    pub(super) fn take_from(place: &mut Option<Connection<B>>) -> Connection<B> {
-        place.take().unwrap_or_else(|| unreachable!("the place has been borrowed since it was filled"))
+        inbox.ended && socket.is_plaintext() && unread::is_proven(socket.tcp(), out.sent, write_error).await
     }
 
     /// Ends our side of the connection. `None` if the response has begun, or under TLS.
@@ -207,27 +198,10 @@ where
             .then_some(socket)
     }
 
-    fn respond(mut self, head: Head, spare: Option<http::Extensions>) -> Response<Received<B>> {
-        if !matches!(self.0.hold, Hold::No) {
-            // The upstream responded without a `100 Continue`.
-            self.0.feed = None;
-            self.0.write_failed = true;
-        }
-        let mut response = Response::new(Received::new(self, head.decoder, head.keep_alive, head.upgrade));
-        *response.status_mut() = head.status;
-        *response.version_mut() = Version::HTTP_11;
-        *response.headers_mut() = head.fields;
-        if let Some(raw) = head.raw {
-            *response.extensions_mut() = raw.into_extensions(spare.unwrap_or_default());
-        }
-        response
-    }
-
     /// Releases the buffers before the connection goes idle.
     pub(super) fn rest(mut self) -> Connection<B> {
         self.0.inbox.rest();
-        self.0.out.release();
-        self.0.feed = None;
+        self.0.out.clear();
         self
     }
 }
@@ -237,32 +211,31 @@ where
     B: Body<Data = Bytes> + Unpin,
     B::Error: Display,
 {
-    fn start(&mut self, outgoing: Outgoing<B>, hold: Hold) -> Result<Start, SendError<B>> {
-        let Outgoing { parts, begun, body } = outgoing;
-        let encoder = framing(&parts, begun.as_ref(), &body);
-        self.hold = hold.for_request(&parts.headers);
-        self.out.written = 0;
+    #[inline]
+    fn start(&mut self, head: &RequestHead, body: Unsent<B>, hold: Hold) -> Result<Start, String> {
+        let mut encoder = framing(head, &body);
+        self.hold = hold.for_request(head);
+        self.out.sent = 0;
         self.write_failed = false;
-        with_scratch(|head| {
-            write_head(&parts, encoder, head);
-            self.out.flat(head);
-        });
-        let mut encoder = encoder;
-        let counted = begun.clone().map_or(Ok(()), |first| encoder.data(first, &mut self.out));
-        let feed = counted.map_err(|error| error.to_string()).and_then(|()| Feed::new(body, encoder, &mut self.out));
-        self.feed = Some(feed.map_err(|error| broken(error, Break::RequestBody))?);
-        Ok(Start::new(parts, begun))
+        write_head(head, encoder, self.out.small());
+        if let Some(begun) = &body.begun {
+            encoder.data(begun.clone(), &mut self.out).map_err(|error| error.to_string())?;
+        }
+        self.feed = Some(Feed::new(body.rest, encoder, &mut self.out)?);
+        Ok(Start::new(body.begun))
     }
 
     /// Writes as much of the request as is available. Only the request body can cause an error.
+    #[inline]
     pub(super) fn pump(&mut self, cx: &mut Context<'_>) -> Result<(), String> {
-        if self.write_failed {
-            return Ok(());
-        }
+        if self.feed.is_none() { Ok(()) } else { self.pump_body(cx) }
+    }
+
+    fn pump_body(&mut self, cx: &mut Context<'_>) -> Result<(), String> {
         loop {
             let held = self.hold.is_held(cx);
             let fed = match self.feed.as_mut() {
-                Some(feed) if !held || feed.is_whole() => feed.poll(&mut self.out, cx)?,
+                Some(feed) if !held || feed.is_whole() => feed.poll(&mut self.out, cx, |_| {})?,
                 Some(_) => Fed::Waiting,
                 None => Fed::Whole,
             };
@@ -295,56 +268,43 @@ where
     pub(super) fn is_sent(&self) -> bool {
         self.feed.is_none() && self.out.is_empty() && !self.write_failed
     }
-
-    /// Queues the unwritten rest of a fast request for the general path.
-    pub(super) fn take_over(&mut self, pieces: [&[u8]; 3], write_failed: bool) {
-        self.out.written = 0;
-        self.write_failed = write_failed;
-        if !write_failed {
-            pieces.into_iter().for_each(|piece| self.out.data(Bytes::copy_from_slice(piece)));
-        }
-    }
 }
 
-/// The state of reading a response head.
-struct HeadReader {
-    scan: Scan,
-    method: Method,
-    interims: usize,
-}
-
-impl HeadReader {
-    fn poll<B>(
+impl<B> Call<B>
+where
+    B: Body<Data = Bytes> + Unpin,
+    B::Error: Display,
+{
+    #[inline]
+    fn poll_head(
         &mut self,
         wire: &mut Wire<B>,
-        options: &mut Options<'_>,
+        on_interim: &mut dyn FnMut(ResponseHead),
         cx: &mut Context<'_>,
-    ) -> Poll<Result<Head, SendError<B>>>
-    where
-        B: Body<Data = Bytes> + Unpin,
-        B::Error: Display,
-    {
-        let most = options.head_bytes_max.unwrap_or(ANSWER_HEAD_BYTES_MAX);
+    ) -> Poll<Result<Responded, SendError<B>>> {
         loop {
-            match reply::head(&mut wire.inbox.bytes, &mut self.scan, &self.method, most, wire.is_strict) {
+            let input = &mut wire.inbox.bytes;
+            let parsed = match input.is_empty() {
+                true => Ok(None),
+                false => reply::head(input, &mut self.scan, &self.method, self.head_bytes_max, wire.is_strict),
+            };
+            match parsed {
                 // Possibly the start of a frame header: read on.
                 Err(_) if wire.inbox.bytes.starts_with(&[0]) && wire.inbox.bytes.len() < http2::FRAME_HEAD_BYTES => {}
                 Err(_) if http2::begins_with_settings(&wire.inbox.bytes) => {
                     return Poll::Ready(Err(broken("the server speaks HTTP/2", Break::Version)));
                 }
                 Err(cause) => return Poll::Ready(Err(broken(cause, Break::Answer))),
-                Ok(Some(head)) if head.is_interim() => {
+                Ok(Some(interim)) if interim.is_interim() => {
                     self.interims += 1;
-                    if self.interims > INTERIM_MAX {
+                    if usize::from(self.interims) > INTERIM_MAX {
                         return Poll::Ready(Err(broken("too many 1xx responses", Break::Answer)));
                     }
-                    if head.status == StatusCode::CONTINUE && !matches!(wire.hold, Hold::No) {
+                    if interim.head.status() == StatusCode::CONTINUE && !matches!(wire.hold, Hold::No) {
                         wire.hold = Hold::No;
                         wire.pump(cx).map_err(|error| broken(error, Break::RequestBody))?;
                     }
-                    if let Some(on_interim) = &mut options.on_interim {
-                        on_interim(head.status, head.fields);
-                    }
+                    on_interim(interim.head);
                     continue;
                 }
                 Ok(Some(head)) => return Poll::Ready(Ok(head)),
@@ -360,10 +320,6 @@ impl HeadReader {
     }
 }
 
-fn not_sent<B>(unsent: Outgoing<B>, cause: &'static str) -> SendError<B> {
-    SendError::NotSent { unsent: Box::new(unsent), cause: cause.into() }
-}
-
 fn broken<B>(cause: impl Into<Cause>, at: Break) -> SendError<B> {
-    SendError::Broken { cause: cause.into(), at, head: None }
+    SendError::Broken { cause: cause.into(), at }
 }

@@ -5,7 +5,7 @@ use super::exchange::After;
 use super::inbox::Inbox;
 use super::limits::{DRAIN_TIME_MAX, LINGER_TIME_MAX};
 use super::link::{Link, State};
-use super::outbox::Outbox;
+use crate::net::outbox::Outbox;
 use crate::scheduling::wheel::Wheel;
 use crate::server::close::{self, Input};
 use std::future::{Future, poll_fn};
@@ -15,7 +15,7 @@ use std::task::{Context, Poll};
 /// Sends an encoded refusal, which is the last response.
 pub(super) async fn refuse(link: &Link, wheel: &Wheel, response: Vec<u8>) -> After {
     let mut out = Outbox::default();
-    out.flat(&response);
+    out.copy(&response);
     {
         let mut state = link.state();
         state.begin_response();

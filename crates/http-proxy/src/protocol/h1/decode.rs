@@ -1,5 +1,6 @@
 //! Decodes a body in any framing.
 
+use super::buffers;
 use super::chunk::{Chunked, Piece};
 use super::error::BodyError;
 use bytes::BytesMut;
@@ -26,11 +27,11 @@ impl Decoder {
             Decoder::Length(left) => {
                 let here = input.len().min(usize::try_from(*left).unwrap_or(usize::MAX));
                 *left -= here as u64;
-                Ok(Piece::Data(input.split_to(here).freeze()))
+                Ok(Piece::Data(buffers::split(input, here)))
             }
             Decoder::Chunked(Chunked::Done) => Ok(Piece::End),
             Decoder::Chunked(chunked) => chunked.decode(input),
-            Decoder::UntilClose => Ok(Piece::Data(input.split().freeze())),
+            Decoder::UntilClose => Ok(Piece::Data(buffers::split(input, input.len()))),
         }
     }
 

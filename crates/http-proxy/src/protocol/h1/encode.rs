@@ -1,9 +1,10 @@
-//! Encodes headers and bodies.
+//! Encodes bodies and their framing.
 
-use super::outbox::Outbox;
-use crate::message::raw_head::RawHead;
+use crate::message::fields::Fields;
+use crate::message::name::Names;
+use crate::net::outbox::Outbox;
 use bytes::Bytes;
-use http::header::{HeaderMap, HeaderName};
+use http::HeaderMap;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Encoder {
@@ -31,15 +32,15 @@ impl Encoder {
             Encoder::Nothing => {}
             Encoder::Length(left) => {
                 *left = left.checked_sub(bytes.len() as u64).ok_or(WrongLength)?;
-                out.data(bytes);
+                out.push(bytes);
             }
             Encoder::Chunked if bytes.is_empty() => {}
             Encoder::Chunked => {
                 size_line(bytes.len(), out);
-                out.data(bytes);
-                out.flat(b"\r\n");
+                out.push(bytes);
+                out.copy(b"\r\n");
             }
-            Encoder::UntilClose => out.data(bytes),
+            Encoder::UntilClose => out.push(bytes),
         }
         Ok(())
     }
@@ -48,12 +49,11 @@ impl Encoder {
         match self {
             Encoder::Length(left) if left > 0 => return Err(WrongLength),
             Encoder::Chunked => match trailers {
-                None => out.flat(b"0\r\n\r\n"),
+                None => out.copy(b"0\r\n\r\n"),
                 Some(trailers) => {
-                    let mut lines = b"0\r\n".to_vec();
-                    fields(trailers, None, |_| true, &mut lines);
-                    lines.extend_from_slice(b"\r\n");
-                    out.flat(&lines);
+                    out.copy(b"0\r\n");
+                    Fields::from_map(trailers).write_lines(Names::NONE, out.small());
+                    out.copy(b"\r\n");
                 }
             },
             _ => {}
@@ -75,44 +75,13 @@ pub(super) fn size_line(size: usize, out: &mut Outbox) {
         }
     }
     line[16..].copy_from_slice(b"\r\n");
-    out.flat(&line[at..]);
+    out.copy(&line[at..]);
 }
 
-/// Writes headers, keeping the order of each name's values, and the spelling of those that came in `raw`.
-pub(super) fn fields(map: &HeaderMap, raw: Option<&RawHead>, keep: impl Fn(&HeaderName) -> bool, out: &mut Vec<u8>) {
-    for (name, value) in map {
-        if keep(name) {
-            match raw.and_then(|raw| raw.name(name, value)) {
-                Some(written) => copy(written, value.as_bytes(), out),
-                None => field(name.as_str(), value.as_bytes(), out),
-            }
-        }
-    }
-}
-
-/// Writes a header with its name as it came.
 #[inline]
-pub(super) fn copy(name: &[u8], value: &[u8], out: &mut Vec<u8>) {
-    out.extend_from_slice(name);
-    out.extend_from_slice(b": ");
-    out.extend_from_slice(value);
-    out.extend_from_slice(b"\r\n");
-}
-
-/// Writes a header. The name is spelled `Like-This`, as by Knative, because some apps are
-/// case-sensitive.
-pub(super) fn field(name: &str, value: &[u8], out: &mut Vec<u8>) {
-    let start = out.len();
-    out.extend_from_slice(name.as_bytes());
-    let mut first = true;
-    for byte in &mut out[start..] {
-        if first {
-            byte.make_ascii_uppercase();
-        }
-        first = *byte == b'-';
-    }
-    out.extend_from_slice(b": ");
-    out.extend_from_slice(value);
+pub(super) fn content_length(length: u64, out: &mut Vec<u8>) {
+    out.extend_from_slice(b"Content-Length: ");
+    number(length, out);
     out.extend_from_slice(b"\r\n");
 }
 
@@ -136,14 +105,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_and_names_are_written_as_they_should() {
+    fn numbers_are_written_as_they_should() {
         let mut out = Vec::new();
         for value in [0, 7, 10, 4096, u64::MAX] {
             number(value, &mut out);
             out.push(b' ');
         }
-        field("x-lower-case", b"v", &mut out);
-        field("etag", b"", &mut out);
-        assert_eq!(out, format!("0 7 10 4096 {} X-Lower-Case: v\r\nEtag: \r\n", u64::MAX).as_bytes());
+        assert_eq!(out, format!("0 7 10 4096 {} ", u64::MAX).as_bytes());
     }
 }

@@ -5,13 +5,16 @@ use super::decode::Decoder;
 use super::encode::Encoder;
 use super::limits::ANSWER_HEAD_BYTES_MAX;
 use super::lines::Scan;
-use super::outbox::Outbox;
 use super::outgoing::write_head;
 use super::response::{self, Plan, RequestTraits};
 use super::{reply, request};
+use crate::message::fields::Fields;
+use crate::message::response::ResponseHead;
+use crate::net::outbox::{Outbox, SLICES};
 use bytes::{Bytes, BytesMut};
 use http::header::{CONTENT_LENGTH, HOST, HeaderMap, HeaderValue};
-use http::{Method, Request, Response, StatusCode, Uri, Version};
+use http::{Method, Request, StatusCode, Uri, Version};
+use std::io::IoSlice;
 
 /// The result of parsing a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -60,7 +63,8 @@ pub fn read_request(pieces: &[&[u8]], head_bytes_max: usize) -> Read {
         let Some(head) = request::head(input, &mut scan, head_bytes_max).map_err(|fault| fault.to_string())? else {
             return Ok(None);
         };
-        let request::Head { method, uri: target, version, fields, decoder, keep_alive, upgrade, .. } = head;
+        let request::Parsed { head, decoder, keep_alive, upgrade, .. } = head;
+        let http::request::Parts { method, uri: target, version, headers: fields, .. } = (&head).into();
         let length = length(&decoder);
         let status = StatusCode::OK;
         Ok(Some((Head { method, target, status, version, fields, length, keep_alive, upgrade }, decoder)))
@@ -74,7 +78,9 @@ pub fn read_answer(pieces: &[&[u8]], method: &Method) -> Read {
         let head =
             reply::head(input, &mut scan, method, ANSWER_HEAD_BYTES_MAX, false).map_err(|cause| cause.to_string())?;
         let Some(head) = head else { return Ok(None) };
-        let reply::Head { status, fields, decoder, keep_alive, upgrade, raw: _ } = head;
+        let reply::Responded { head, decoder, keep_alive, upgrade } = head;
+        let status = head.status();
+        let fields = head.to_map();
         let length = length(&decoder);
         let method = method.clone();
         let target = Uri::default();
@@ -149,8 +155,8 @@ pub fn write_request(head: &Head, body: &[u8], trailers: &HeaderMap) -> Result<V
         parts.headers.insert(HOST, HeaderValue::from_static("app"));
     }
     let encoder = head.length.map_or(Encoder::Chunked, Encoder::Length);
-    let mut out = Vec::new();
-    write_head(&parts, encoder, &mut out);
+    let mut out = Outbox::default();
+    write_head(&(&parts).into(), encoder, out.small());
     written(out, encoder, body, trailers)
 }
 
@@ -159,25 +165,23 @@ pub fn write_request(head: &Head, body: &[u8], trailers: &HeaderMap) -> Result<V
 /// # Errors
 /// If the body does not match the declared length.
 pub fn write_answer(head: &Head, body: &[u8], trailers: &HeaderMap) -> Result<Vec<u8>, String> {
-    let mut parts = Response::new(()).into_parts().0;
-    parts.status = head.status;
-    parts.headers = head.fields.clone();
+    let response = ResponseHead::new(head.status, Fields::from_map(&head.fields));
     let asked = RequestTraits::of(&head.method, Version::HTTP_11, head.upgrade, true);
     let exact = if head.fields.contains_key(CONTENT_LENGTH) { None } else { head.length };
-    let plan = Plan::of(&asked, &parts, exact);
-    let mut out = Vec::new();
-    response::write(&asked, plan, &parts, exact, &mut out);
+    let plan = Plan::of(&asked, &response, exact);
+    let mut out = Outbox::default();
+    response::write(&asked, plan, &response, exact, 0, out.small());
     written(out, plan.encoder, body, trailers)
 }
 
-fn written(head: Vec<u8>, mut encoder: Encoder, body: &[u8], trailers: &HeaderMap) -> Result<Vec<u8>, String> {
-    let mut out = Outbox::default();
-    out.flat(&head);
+fn written(mut out: Outbox, mut encoder: Encoder, body: &[u8], trailers: &HeaderMap) -> Result<Vec<u8>, String> {
     // Splits the body into up to three chunks.
     for piece in body.chunks(body.len().div_ceil(3).max(1)) {
         encoder.data(Bytes::copy_from_slice(piece), &mut out).map_err(|fault| fault.to_string())?;
     }
     let trailers = Some(trailers).filter(|trailers| !trailers.is_empty());
     encoder.end(trailers, &mut out).map_err(|fault| fault.to_string())?;
-    Ok(out.contents())
+    let mut slices = [IoSlice::new(&[]); SLICES];
+    let used = out.slices(&mut slices);
+    Ok(slices[..used].iter().flat_map(|slice| slice.iter()).copied().collect())
 }

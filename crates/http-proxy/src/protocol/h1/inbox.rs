@@ -65,9 +65,12 @@ impl Inbox {
         read
     }
 
-    /// The last read filled its buffer: there may be more.
-    pub(super) fn was_filled(&self) -> bool {
-        self.class > 0
+    /// After a read that has filled its buffer, sizes the next one for the `left` bytes of a body.
+    #[inline]
+    pub(super) fn expect(&mut self, left: u64) {
+        while (1..BUFFER_BYTES.len() - 1).contains(&self.class) && left > BUFFER_BYTES[self.class] as u64 {
+            self.class += 1;
+        }
     }
 
     /// Keeps the reads small while nothing consumes the input, and pays for what has piled up. False if there is no

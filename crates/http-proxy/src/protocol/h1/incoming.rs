@@ -1,13 +1,16 @@
 //! A request body, with access to 1xx responses and upgrades.
 
+use super::buffers;
 use super::chunk::Piece;
+use super::decode::Decoder;
 use super::error::BodyError;
 use super::link::Link;
 use super::malformed::Malformed;
 use super::upgrade::OnUpgrade;
+use crate::message::fields::Fields;
 use crate::message::trailers;
 use crate::protocol::http2;
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use http::{HeaderMap, StatusCode};
 use http_body::{Body, Frame, SizeHint};
 use std::pin::Pin;
@@ -52,6 +55,28 @@ impl Incoming {
         Some(OnUpgrade(receiver))
     }
 
+    /// Takes a body of at most `bytes_max` that has arrived with its head.
+    #[doc(hidden)]
+    pub fn take_arrived(&mut self, bytes_max: usize) -> Option<Bytes> {
+        /// A shorter body is copied, so that it does not keep its read buffer.
+        const SHARED_BYTES_MIN: usize = 4 << 10;
+        let length = usize::try_from(self.hint.exact()?).ok().filter(|length| *length <= bytes_max)?;
+        let mut state = self.link.state();
+        if state.turn != self.turn || state.awaits_continue || state.inbox.bytes.len() < length {
+            return None;
+        }
+        state.decoder = Decoder::EMPTY;
+        self.hint = SizeHint::with_exact(0);
+        self.ended = true;
+        let input = &mut state.inbox.bytes;
+        if length >= SHARED_BYTES_MIN {
+            return Some(buffers::split(input, length));
+        }
+        let body = Bytes::copy_from_slice(&input[..length]);
+        input.advance(length);
+        Some(body)
+    }
+
     fn poll_piece(&mut self, cx: &mut Context<'_>) -> Poll<Result<Piece, BodyError>> {
         let mut state = self.link.state();
         if state.turn != self.turn {
@@ -75,6 +100,7 @@ impl Incoming {
                     return Poll::Ready(Err(BodyError::Malformed(what)));
                 }
             }
+            state.inbox.expect(state.decoder.hint().lower());
             match state.poll_fill_for_reader(cx) {
                 Poll::Ready(Ok(0)) => return Poll::Ready(Err(BodyError::Truncated)),
                 Poll::Ready(Ok(_)) => {}
@@ -180,6 +206,10 @@ impl Interim {
     /// Returns false if the final response has started, the client speaks HTTP/1.0, or the status
     /// is not interim (101 is final).
     pub fn send(&self, status: StatusCode, fields: &HeaderMap) -> bool {
+        self.send_fields(status, &Fields::from_map(fields))
+    }
+
+    pub(crate) fn send_fields(&self, status: StatusCode, fields: &Fields) -> bool {
         status.is_informational()
             && status != StatusCode::SWITCHING_PROTOCOLS
             && match &self.0 {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// Heads with up to this many headers are parsed without allocating.
+/// Nearly all heads have at most this many headers.
 pub const FIELDS_USUAL: usize = 64;
 /// Headers per message. A request with more gets 431; such a response is invalid.
 pub const FIELDS_MAX: usize = 1024;
@@ -43,7 +43,8 @@ pub const QUEUED_BYTES_MAX: usize = 64 << 10;
 /// Unused, and kept for the users of earlier releases.
 #[doc(hidden)]
 pub const UNREAD_BYTES_MAX: u64 = 1024;
-/// Data up to this size is copied into the output instead of getting an iovec.
+/// Unused, and kept for the users of earlier releases.
+#[doc(hidden)]
 pub const FLAT_BYTES_MAX: usize = 1024;
 
 /// How often to check on a client that may have disconnected.

@@ -4,17 +4,18 @@
 //! can poll it without losing a wake-up.
 
 use super::decode::Decoder;
-use super::encode;
 use super::inbox::Inbox;
 use super::limits::{DRAIN_BYTES_MAX, HELD_READ_BYTES, READ_AHEAD_BYTES_MAX};
 use super::malformed::Malformed;
-use super::outbox::Outbox;
 use super::presence::{DisconnectHint, Seen};
-use super::request::Head;
+use super::request::Parsed;
 use super::upgrade::Upgraded;
+use crate::message::fields::Fields;
+use crate::message::name::Names;
+use crate::net::outbox::Outbox;
 use crate::net::socket::Socket;
 use crate::net::unacked;
-use http::{HeaderMap, StatusCode, Version};
+use http::{StatusCode, Version};
 use parking_lot::{Mutex, MutexGuard};
 use std::future::Future;
 use std::io;
@@ -25,6 +26,15 @@ use tokio::io::Interest;
 use tokio::sync::oneshot;
 
 pub(super) struct Link(Mutex<State>);
+
+/// Closes the socket when the driver is dropped, even if a request body outlives it.
+pub(super) struct Open(pub(super) Arc<Link>);
+
+impl Drop for Open {
+    fn drop(&mut self) {
+        self.0.close();
+    }
+}
 
 pub(super) struct State {
     /// `None` once it was handed over.
@@ -48,8 +58,6 @@ pub(super) struct State {
     continued: bool,
     pub(super) malformed: Option<Malformed>,
     pub(super) broken: bool,
-    /// The current fast request is the last: the client sent `Connection: close`.
-    pub(super) close_requested: bool,
     /// At EOF, the buffered input completed the request.
     whole: bool,
     driver: Option<Waker>,
@@ -73,7 +81,6 @@ impl Link {
             continued: false,
             malformed: None,
             broken: false,
-            close_requested: false,
             whole: false,
             driver: None,
             driving: false,
@@ -98,22 +105,6 @@ impl Link {
         state
     }
 
-    /// Starts a request on the general path.
-    pub(super) fn begin(&self, head: &Head) -> u64 {
-        let mut state = self.0.lock();
-        state.turn += 1;
-        state.decoder = head.decoder.clone();
-        state.reader = None;
-        state.body_polled = false;
-        state.interim_allowed = head.version == Version::HTTP_11;
-        state.awaits_continue = head.expects_continue;
-        state.upgrade = None;
-        state.responding = false;
-        state.continued = false;
-        state.whole = state.inbox.ended && state.decoder.would_end_with(&state.inbox.bytes);
-        state.turn
-    }
-
     /// Closes the socket, even if a request body still refers to it.
     pub(super) fn close(&self) {
         let mut state = self.0.lock();
@@ -130,7 +121,7 @@ impl Link {
     }
 
     /// Queues an interim response. False if none can be sent any more.
-    pub(super) fn interim(&self, turn: u32, status: StatusCode, fields: &HeaderMap) -> bool {
+    pub(super) fn interim(&self, turn: u32, status: StatusCode, fields: &Fields) -> bool {
         let mut state = self.0.lock();
         if state.turn as u32 != turn || !state.interim_allowed || state.broken {
             return false;
@@ -164,18 +155,19 @@ impl Link {
 }
 
 impl State {
-    /// Starts a fast request, which has been read in full.
-    pub(super) fn begin_fast(&mut self) -> u64 {
+    /// Starts a request, and returns its turn.
+    #[inline]
+    pub(super) fn begin(&mut self, request: &Parsed) -> u64 {
         self.turn += 1;
-        self.decoder = Decoder::EMPTY;
+        self.decoder = request.decoder.clone();
         self.reader = None;
         self.body_polled = false;
+        self.interim_allowed = request.head.version == Version::HTTP_11;
+        self.awaits_continue = request.expects_continue;
         self.upgrade = None;
-        self.interim_allowed = true;
-        self.awaits_continue = false;
         self.responding = false;
         self.continued = false;
-        self.whole = true;
+        self.whole = self.inbox.ended && self.decoder.would_end_with(&self.inbox.bytes);
         self.turn
     }
 
@@ -243,7 +235,7 @@ impl State {
             return Ok(());
         }
         if self.interim.is_none() {
-            self.interim.get_or_insert_default().flat(b"HTTP/1.1 100 Continue\r\n\r\n");
+            self.interim.get_or_insert_default().copy(b"HTTP/1.1 100 Continue\r\n\r\n");
         }
         match self.poll_flush_interim(cx) {
             Poll::Ready(written) => written,
@@ -259,6 +251,13 @@ impl State {
             self.interim = None;
         }
         out.poll_flush(socket, cx)
+    }
+
+    /// See [`Outbox::try_write_last`].
+    pub(super) fn try_write_last(&self, out: &mut Outbox) {
+        if let (Some(socket), None) = (&self.socket, &self.interim) {
+            out.try_write_last(socket);
+        }
     }
 
     /// The progress of a blocked write, given the bytes that the kernel has accepted. The kernel
@@ -290,24 +289,22 @@ impl State {
     pub(super) fn begin_body(&mut self) {
         self.body_polled = true;
         if self.awaits_continue {
-            self.queue_interim(StatusCode::CONTINUE, &HeaderMap::new());
+            self.queue_interim(StatusCode::CONTINUE, &Fields::default());
             self.wake_driver();
         }
     }
 
-    fn queue_interim(&mut self, status: StatusCode, fields: &HeaderMap) {
+    fn queue_interim(&mut self, status: StatusCode, fields: &Fields) {
         if status == StatusCode::CONTINUE {
             self.continued = self.awaits_continue;
             self.awaits_continue = false;
         }
-        let mut head = b"HTTP/1.1 ".to_vec();
-        head.extend_from_slice(status.as_str().as_bytes());
-        head.push(b' ');
-        head.extend_from_slice(status.canonical_reason().unwrap_or("").as_bytes());
-        head.extend_from_slice(b"\r\n");
-        encode::fields(fields, None, |_| true, &mut head);
-        head.extend_from_slice(b"\r\n");
-        self.interim.get_or_insert_default().flat(&head);
+        let out = self.interim.get_or_insert_default().small();
+        out.extend_from_slice(
+            format!("HTTP/1.1 {} {}\r\n", status.as_str(), status.canonical_reason().unwrap_or("")).as_bytes(),
+        );
+        fields.write_lines(Names::NONE, out);
+        out.extend_from_slice(b"\r\n");
     }
 
     /// A driver that is polling needs no wake-up.

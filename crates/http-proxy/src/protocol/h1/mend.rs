@@ -1,6 +1,4 @@
 //! Mends the harmless slips in a response's head that nginx or Go's reverse proxy would serve.
-//!
-//! httparse's lenient options would also drop or accept a damaged framing header, and would not say which.
 
 use super::lines::{trim_blanks_end, unfold};
 use crate::protocol::cause::Cause;

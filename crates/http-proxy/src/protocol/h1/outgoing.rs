@@ -1,57 +1,29 @@
-//! An upstream request, its options and its errors.
+//! An upstream request's head, the wait of its body, and its errors.
 
 use super::encode::{self, Encoder};
-use super::request::named_length;
-use crate::message::target;
+use super::fields::named_length;
+use crate::message::fields::Fields;
+use crate::message::name::{Name, Names};
+use crate::message::request::RequestHead;
 use crate::protocol::cause::Cause;
 use crate::scheduling::wheel::Sleep;
 use bytes::Bytes;
-use http::header::{CONTENT_LENGTH, EXPECT, HOST, TRANSFER_ENCODING};
-use http::{HeaderMap, Method, Request, StatusCode, request};
+use http::Method;
 use http_body::Body;
 use std::pin::Pin;
 use std::task::Context;
 
-/// A request that can be recovered if nothing was sent, even after its body was first polled.
+/// A request body that can be recovered if nothing was sent, even after it was polled.
 #[derive(Debug)]
-pub struct Outgoing<B> {
-    pub(super) parts: request::Parts,
+pub struct Unsent<B> {
     /// What has been read of the body, to be sent first.
-    pub(super) begun: Option<Bytes>,
-    pub(super) body: B,
+    pub begun: Option<Bytes>,
+    pub rest: B,
 }
 
-impl<B> From<Request<B>> for Outgoing<B> {
-    fn from(request: Request<B>) -> Outgoing<B> {
-        let (parts, body) = request.into_parts();
-        Outgoing { parts, begun: None, body }
-    }
-}
-
-impl<B> Outgoing<B> {
-    /// Method, target and fields.
-    pub fn parts(&self) -> &request::Parts {
-        &self.parts
-    }
-
-    /// The head, for changes before a retry.
-    pub fn parts_mut(&mut self) -> &mut request::Parts {
-        &mut self.parts
-    }
-
-    pub(crate) fn into_parts(self) -> request::Parts {
-        self.parts
-    }
-
-    /// Recovers the request.
-    ///
-    /// # Errors
-    /// Itself, if part of its body has been read.
-    pub fn into_request(self: Box<Self>) -> Result<Request<B>, Box<Outgoing<B>>> {
-        match self.begun {
-            None => Ok(Request::from_parts(self.parts, self.body)),
-            Some(_) => Err(self),
-        }
+impl<B> From<B> for Unsent<B> {
+    fn from(body: B) -> Unsent<B> {
+        Unsent { begun: None, rest: body }
     }
 }
 
@@ -59,18 +31,9 @@ impl<B> Outgoing<B> {
 #[derive(Debug)]
 pub enum SendError<B> {
     /// Nothing was sent, so any request is safe to retry.
-    NotSent {
-        /// The request, as it was.
-        unsent: Box<Outgoing<B>>,
-        cause: Cause,
-    },
+    NotSent { unsent: Box<Unsent<B>>, cause: Cause },
     /// It was sent, or may have been.
-    Broken {
-        cause: Cause,
-        at: Break,
-        /// The head, for retrying an idempotent request.
-        head: Option<Box<request::Parts>>,
-    },
+    Broken { cause: Cause, at: Break },
 }
 
 /// The stage at which a sent request failed.
@@ -84,17 +47,6 @@ pub enum Break {
     Answer,
     /// The upstream speaks only the other HTTP version, and did not process the request.
     Version,
-}
-
-#[derive(Default)]
-pub struct Options<'a> {
-    /// Called with each interim response (1xx, but not 101), in order.
-    pub on_interim: Option<&'a mut (dyn FnMut(StatusCode, HeaderMap) + Send)>,
-    /// When to send the body of a request with `Expect: 100-continue`. A request that
-    /// fails leaves it as far as it still applies, for a retry.
-    pub hold_body: Option<&'a mut Hold>,
-    /// Largest head of a response, in bytes; `None` = the codec's own limit.
-    pub head_bytes_max: Option<usize>,
 }
 
 /// How long a request body is withheld.
@@ -120,63 +72,42 @@ impl Hold {
         !matches!(self, Hold::No)
     }
 
-    pub(super) fn for_request(self, fields: &HeaderMap) -> Hold {
-        let waits = fields.get(EXPECT).is_some_and(|value| value.as_bytes().eq_ignore_ascii_case(b"100-continue"));
+    #[inline]
+    pub(super) fn for_request(self, fields: &Fields) -> Hold {
+        let waits = fields.get(Name::Expect).is_some_and(|value| value.eq_ignore_ascii_case(b"100-continue"));
         if waits { self } else { Hold::No }
     }
 }
 
-pub(super) fn framing<B: Body>(parts: &request::Parts, begun: Option<&Bytes>, body: &B) -> Encoder {
-    let begun = begun.map_or(0, |bytes| bytes.len() as u64);
-    let exact = if body.is_end_stream() { Some(0) } else { body.size_hint().exact() };
-    match named_length(&parts.headers).or(exact.map(|exact| exact + begun)) {
-        Some(length) => Encoder::Length(length),
-        None => Encoder::Chunked,
-    }
+#[inline]
+pub(super) fn framing<B: Body>(head: &RequestHead, body: &Unsent<B>) -> Encoder {
+    let exact = || {
+        let rest = if body.rest.is_end_stream() { 0 } else { body.rest.size_hint().exact()? };
+        Some(rest + body.begun.as_ref().map_or(0, Bytes::len) as u64)
+    };
+    named_length(head).or_else(exact).map_or(Encoder::Chunked, Encoder::Length)
 }
 
-pub(super) fn write_head(parts: &request::Parts, encoder: Encoder, out: &mut Vec<u8>) {
-    out.extend_from_slice(parts.method.as_str().as_bytes());
+pub(super) fn write_head(head: &RequestHead, encoder: Encoder, out: &mut Vec<u8>) {
+    const WRITTEN: Names = Names::of(&[Name::Host, Name::ContentLength, Name::TransferEncoding]);
+    out.extend_from_slice(head.method.as_str().as_bytes());
     out.push(b' ');
-    let authority = parts.uri.authority();
-    match (parts.uri.path_and_query(), authority) {
-        (None, Some(authority)) if parts.method == Method::CONNECT => {
-            out.extend_from_slice(authority.as_str().as_bytes());
-        }
-        _ => {
-            let path = target::on_the_wire(parts);
-            if !path.starts_with(b"/") && path != b"*" {
-                out.push(b'/');
-            }
-            out.extend_from_slice(path);
-        }
+    out.extend_from_slice(head.wire_target());
+    if head.has_host() {
+        out.extend_from_slice(b" HTTP/1.1\r\nHost: ");
+        out.extend_from_slice(head.get(Name::Host).filter(|_| head.is_tunnel()).unwrap_or(head.host_bytes()));
+        out.extend_from_slice(b"\r\n");
+    } else {
+        out.extend_from_slice(b" HTTP/1.1\r\n");
     }
-    out.extend_from_slice(b" HTTP/1.1\r\n");
-    match (parts.headers.get(HOST), authority) {
-        (Some(host), _) => encode::copy(b"Host", host.as_bytes(), out),
-        (None, Some(authority)) => encode::copy(b"Host", authority.as_str().as_bytes(), out),
-        (None, None) => {}
-    }
-    let written = |name: &_| *name == HOST || *name == CONTENT_LENGTH || *name == TRANSFER_ENCODING;
-    encode::fields(&parts.headers, parts.extensions.get(), |name| !written(name), out);
+    head.write_lines(WRITTEN, out);
+    // `Content-Length: 0` is added only for methods that usually have a body.
+    let declares_length =
+        head.has(Name::ContentLength) || matches!(head.method, Method::POST | Method::PUT | Method::PATCH);
     match encoder {
-        // `Content-Length: 0` is written only for methods that usually have a body.
-        Encoder::Length(0) if !declares_length(parts) => {}
-        Encoder::Length(length) => {
-            out.extend_from_slice(b"Content-Length: ");
-            encode::number(length, out);
-            out.extend_from_slice(b"\r\n");
-        }
+        Encoder::Length(0) if !declares_length => {}
+        Encoder::Length(length) => encode::content_length(length, out),
         _ => out.extend_from_slice(b"Transfer-Encoding: chunked\r\n"),
     }
     out.extend_from_slice(b"\r\n");
-}
-
-fn declares_length(parts: &request::Parts) -> bool {
-    parts.headers.contains_key(CONTENT_LENGTH) || has_usually_a_body(&parts.method)
-}
-
-/// True for methods whose requests usually have a body.
-pub(super) fn has_usually_a_body(method: &Method) -> bool {
-    [Method::POST, Method::PUT, Method::PATCH].contains(method)
 }

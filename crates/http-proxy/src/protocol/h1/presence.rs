@@ -30,7 +30,7 @@ pub(super) enum Seen {
 /// Watches one client. Socket events are noticed at once; unclear cases are rechecked every
 /// [`GONE_STEP`].
 pub(super) struct Presence<'a, G> {
-    link: &'a Link,
+    pub(super) link: &'a Link,
     wheel: &'a Wheel,
     gone: &'a G,
     recheck: Recheck,

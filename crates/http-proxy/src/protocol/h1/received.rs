@@ -4,6 +4,7 @@ use super::chunk::Piece;
 use super::client::Connection;
 use super::decode::Decoder;
 use super::error::BodyError;
+use super::splice::Spliced;
 use super::upgrade::Upgraded;
 use bytes::Bytes;
 use http_body::{Body, Frame, SizeHint};
@@ -53,11 +54,31 @@ where
         Some(Upgraded::new(wire.socket, early))
     }
 
+    #[inline]
+    pub(crate) fn is_sending(&self) -> bool {
+        self.connection.as_ref().is_some_and(|connection| connection.0.feed.is_some())
+    }
+
     /// Sends more of the request body without reading the response. If that body fails, so does the next read.
     pub(crate) fn send_request_body(&mut self, cx: &mut Context<'_>) {
         self.connection.take_if(|connection| connection.0.pump(cx).is_err());
     }
 
+    /// Moves up to `bytes_max` of a body with a known length from the socket into a pipe. `None` if nothing has moved,
+    /// and then a read finds the cause.
+    pub(crate) fn splice(&mut self, bytes_max: u64) -> Option<Spliced> {
+        let (Some(Connection(wire)), Decoder::Length(left)) = (&self.connection, &mut self.decoder) else {
+            return None;
+        };
+        if !wire.socket.is_plaintext() || !wire.inbox.bytes.is_empty() || !wire.is_sent() || !wire.socket.has_input() {
+            return None;
+        }
+        let spliced = Spliced::take(wire.socket.tcp(), bytes_max.min(*left))?;
+        *left -= spliced.bytes() as u64;
+        Some(spliced)
+    }
+
+    #[inline]
     fn poll_piece(&mut self, cx: &mut Context<'_>) -> Poll<Result<Piece, BodyError>> {
         let Some(connection) = &mut self.connection else { return Poll::Ready(Err(BodyError::Over)) };
         let wire = &mut *connection.0;
@@ -68,6 +89,7 @@ where
                 Piece::More => {}
                 piece => return Poll::Ready(Ok(piece)),
             }
+            wire.inbox.expect(self.decoder.hint().lower());
             match std::task::ready!(wire.inbox.poll_fill(&mut wire.socket, cx)) {
                 Ok(0) => {
                     self.decoder.end()?;

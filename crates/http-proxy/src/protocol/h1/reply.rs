@@ -6,41 +6,41 @@ use super::fields::Coding;
 use super::limits::ANSWER_HEAD_BYTES_MAX;
 use super::lines::{Scan, empty_lines};
 use super::mend;
-use super::parse::{self, Kind, ParseError, Raw};
+use super::parse::{self, Kind, Raw};
 use super::response::is_bodiless;
-use crate::message::raw_head::RawHead;
+use super::syntax::{ParseError, StartLine};
+use crate::message::name::Name;
+use crate::message::response::ResponseHead;
 use crate::protocol::cause::Cause;
 use bytes::{Buf, BytesMut};
-use http::header::{CONTENT_LENGTH, HeaderMap};
 use http::{Method, StatusCode};
 
-/// A response without its body.
+/// A response's head, with its framing and connection options.
 #[derive(Debug)]
-pub(super) struct Head {
-    pub(super) status: StatusCode,
-    pub(super) fields: HeaderMap,
-    pub(super) raw: Option<RawHead>,
+pub struct Responded {
+    pub(crate) head: ResponseHead,
     pub(super) decoder: Decoder,
-    pub(super) keep_alive: bool,
+    pub(crate) keep_alive: bool,
     /// The connection switches protocols.
     pub(super) upgrade: bool,
 }
 
-impl Head {
+impl Responded {
     pub(super) fn is_interim(&self) -> bool {
-        self.status.is_informational() && self.status != StatusCode::SWITCHING_PROTOCOLS
+        self.head.status().is_informational() && self.head.status() != StatusCode::SWITCHING_PROTOCOLS
     }
 }
 
 /// Takes a complete response head of at most `most` bytes from `input`. `method` is the request's.
 /// With `is_strict`, it is read as by Knative.
+#[inline(always)]
 pub(super) fn head(
     input: &mut BytesMut,
     scan: &mut Scan,
     method: &Method,
     most: usize,
     is_strict: bool,
-) -> Result<Option<Head>, Cause> {
+) -> Result<Option<Responded>, Cause> {
     if !scan.unfinished {
         input.advance(empty_lines(input));
         // Half an empty line may be all that has come.
@@ -49,23 +49,23 @@ pub(super) fn head(
         }
     }
     let before = input.len();
-    let raw = match parse::head(Kind::Response, input, scan) {
-        Ok(raw) => raw,
-        Err(error) if error != ParseError::TooManyFields && input.len() == before && input.starts_with(b"HTTP/") => {
-            mended(input, scan, is_strict)?
+    let mut raw = Raw::default();
+    let is_complete = match parse::head(Kind::Response, input, scan, &mut raw) {
+        Ok(is_complete) => is_complete,
+        Err(error) if error != ParseError::TooManyFields && input.starts_with(b"HTTP/") => {
+            mend(input, scan, is_strict, &mut raw)?
         }
         Err(error) => return Err(cause(error)),
     };
-    let raw = match raw {
-        Some(raw) => raw,
-        None if before >= ANSWER_HEAD_BYTES_MAX.max(most) => return Err(Cause::ResponseHeadTooLarge),
-        None if before >= most => return Err("the head is too large".into()),
-        None => return Ok(None),
-    };
-    let status = StatusCode::from_bytes(&raw.first).map_err(|_| "malformed HTTP status code")?;
-    let mut fields = raw.fields;
-    let framing = raw.framing;
-    let modern = raw.minor_version == 1;
+    match is_complete {
+        true => {}
+        false if before >= ANSWER_HEAD_BYTES_MAX.max(most) => return Err(Cause::ResponseHeadTooLarge),
+        false if before >= most => return Err("the head is too large".into()),
+        false => return Ok(None),
+    }
+    let Raw { start: StartLine { first: code, second: reason, minor_version }, mut fields, framing, .. } = raw;
+    let status = StatusCode::from_bytes(fields.at(code)).map_err(|_| "malformed HTTP status code")?;
+    let modern = minor_version == 1;
     let connect = *method == Method::CONNECT && status.is_success();
     let upgrade = status == StatusCode::SWITCHING_PROTOCOLS || connect;
     let mut keep_alive = if modern { !framing.close } else { framing.keep_alive && !framing.close };
@@ -77,7 +77,7 @@ pub(super) fn head(
             (Some(Coding::Chunked), _) if modern || !is_strict => {
                 // HTTP/1.0 has no chunks, but apps on Python's http.server send them.
                 keep_alive &= modern;
-                fields.remove(CONTENT_LENGTH);
+                fields.remove(Name::ContentLength);
                 Decoder::Chunked(Chunked::Size)
             }
             (Some(Coding::Other), _) if modern => return Err("unsupported Transfer-Encoding".into()),
@@ -91,34 +91,40 @@ pub(super) fn head(
     keep_alive &= !(framing.coding.is_some() && (framing.length.is_some() || framing.bad_length));
     if status == StatusCode::NO_CONTENT && !is_strict {
         // HTTP/2 clients refuse a length that no body follows.
-        fields.remove(CONTENT_LENGTH);
+        fields.remove(Name::ContentLength);
     }
-    let is_canonical = raw.is_canonical && raw.whole.reason(status) == status.canonical_reason().map(str::as_bytes);
-    let raw = (!is_canonical && !is_strict).then_some(raw.whole);
-    Ok(Some(Head { status, fields, raw, decoder, keep_alive, upgrade }))
+    let mut head = ResponseHead::new(status, fields);
+    if is_strict {
+        head.capitalize();
+    } else {
+        head.set_reason(reason);
+    }
+    Ok(Some(Responded { head, decoder, keep_alive, upgrade }))
 }
 
-/// Takes a head that the parser has refused from `input`, once all of it is there.
+/// Takes a head that the parser has refused from `input`, or returns false until all of it is there.
 #[cold]
-fn mended(input: &mut BytesMut, scan: &mut Scan, is_strict: bool) -> Result<Option<Raw>, Cause> {
+fn mend(input: &mut BytesMut, scan: &mut Scan, is_strict: bool, raw: &mut Raw) -> Result<bool, Cause> {
     *scan = Scan::default();
     let Some(end) = scan.end(input) else {
         scan.wait();
-        return Ok(None);
+        return Ok(false);
     };
     *scan = Scan::default();
+    *raw = Raw::default();
     let mut head = BytesMut::from(&mend::head(&input[..end], is_strict)?[..]);
-    let mut raw =
-        parse::head(Kind::Response, &mut head, scan).map_err(cause)?.ok_or_else(|| cause(ParseError::Byte))?;
+    if !parse::head(Kind::Response, &mut head, scan, raw).map_err(cause)? {
+        return Err(cause(ParseError::Byte));
+    }
     input.advance(end);
     // If the app meant something else, the rest of this response must not reach the next client.
     raw.framing.close = true;
-    Ok(Some(raw))
+    Ok(true)
 }
 
 fn cause(error: ParseError) -> Cause {
     match error {
-        ParseError::Byte => "malformed HTTP response".into(),
+        ParseError::Byte | ParseError::Incomplete => "malformed HTTP response".into(),
         ParseError::FieldName => "invalid header name".into(),
         ParseError::Version => "malformed HTTP version".into(),
         ParseError::TooManyFields => Cause::TooManyResponseFields,
@@ -130,7 +136,7 @@ mod tests {
     use super::*;
 
     /// Checks that the result does not depend on how the input is split.
-    fn parse(input: &str, method: Method) -> Result<Head, Cause> {
+    fn parse(input: &str, method: Method) -> Result<Responded, Cause> {
         let whole = parse_in_pieces(input, &method, input.len(), false);
         for step in [1, 2, 7] {
             let split = parse_in_pieces(input, &method, step, false);
@@ -139,7 +145,7 @@ mod tests {
         whole
     }
 
-    fn parse_in_pieces(input: &str, method: &Method, step: usize, is_strict: bool) -> Result<Head, Cause> {
+    fn parse_in_pieces(input: &str, method: &Method, step: usize, is_strict: bool) -> Result<Responded, Cause> {
         let mut buffer = BytesMut::new();
         let mut scan = Scan::default();
         for piece in input.as_bytes().chunks(step) {
@@ -165,9 +171,12 @@ mod tests {
         ] {
             let input = format!("{start}\r\nContent-Length: 2\r\n\r\n");
             let head = parse(&input, Method::GET).expect(start);
-            assert_eq!(format!("{} {:?} {}", head.status, head.decoder, head.keep_alive), "200 OK Length(2) false");
-            assert_eq!(head.fields.get("x-a").map(|value| value.to_str().unwrap()), kept, "{start:?}");
-            assert_eq!(head.fields.len(), 1 + usize::from(kept.is_some()), "{start:?}");
+            assert_eq!(
+                format!("{} {:?} {}", head.head.status(), head.decoder, head.keep_alive),
+                "200 OK Length(2) false"
+            );
+            assert_eq!(head.head.header("x-a").map(|value| str::from_utf8(value).unwrap()), kept, "{start:?}");
+            assert_eq!(head.head.len(), 1 + usize::from(kept.is_some()), "{start:?}");
             assert_eq!(parse_in_pieces(&input, &Method::GET, 1, true).is_ok(), is_served_by_go, "{start:?}");
         }
     }

@@ -3,56 +3,33 @@
 use super::fields::{Coding, Expect};
 use super::lines::{Scan, empty_lines};
 use super::malformed::Malformed;
-use super::parse::{self, Kind, ParseError, Raw};
+use super::parse::{self, Kind, Raw};
+use super::syntax::{ParseError, StartLine};
 use super::{chunk::Chunked, decode::Decoder};
-use crate::admission::memory::{self, HeadCharge};
-use crate::message::host;
-use crate::message::raw_head::RawHead;
-use crate::message::target::{self, AsItCame};
-use bytes::{Buf, Bytes, BytesMut};
-use http::header::{CONTENT_LENGTH, HOST, HeaderMap, HeaderValue, UPGRADE};
-use http::uri::Uri;
-use http::{Method, Version};
+use crate::admission::memory;
+use crate::message::fields::Span;
+use crate::message::name::Name;
+use crate::message::request::RequestHead;
+use crate::message::{host, target};
+use bytes::{Buf, BytesMut};
+use http::uri::Authority;
+use http::{Method, Uri, Version};
 
 /// A request head, with its framing and connection options.
 #[derive(Debug)]
-pub(super) struct Head {
-    pub(super) method: Method,
-    pub(super) uri: Uri,
-    /// The target, where the URI could not hold it.
-    pub(super) as_it_came: Option<AsItCame>,
-    pub(super) raw: Option<RawHead>,
-    pub(super) version: Version,
-    pub(super) fields: HeaderMap,
+pub(super) struct Parsed {
+    pub(super) head: RequestHead,
     pub(super) decoder: Decoder,
     pub(super) keep_alive: bool,
     pub(super) expects_continue: bool,
     pub(super) upgrade: bool,
-    /// The memory that it takes.
+    /// What it counts as in the budget for heads.
     pub(super) bytes: usize,
-    pub(super) charge: Option<HeadCharge>,
-}
-
-impl Head {
-    /// Converts to request parts, dropping the framing and connection options.
-    pub(super) fn into_parts(self) -> http::request::Parts {
-        let (mut parts, ()) = http::Request::new(()).into_parts();
-        parts.method = self.method;
-        parts.uri = self.uri;
-        parts.version = self.version;
-        parts.headers = self.fields;
-        if let Some(target) = self.as_it_came {
-            parts.extensions.insert(target);
-        }
-        if let Some(raw) = self.raw {
-            parts.extensions.insert(raw);
-        }
-        parts
-    }
 }
 
 /// Takes a complete request head from the front of `input`.
-pub(super) fn head(input: &mut BytesMut, scan: &mut Scan, bytes_max: usize) -> Result<Option<Head>, Malformed> {
+#[inline(always)]
+pub(super) fn head(input: &mut BytesMut, scan: &mut Scan, bytes_max: usize) -> Result<Option<Parsed>, Malformed> {
     if !scan.unfinished {
         input.advance(empty_lines(input));
         // Half an empty line may be all that has come.
@@ -61,12 +38,13 @@ pub(super) fn head(input: &mut BytesMut, scan: &mut Scan, bytes_max: usize) -> R
         }
     }
     let before = input.len();
-    match parse::head(Kind::Request, input, scan) {
-        Ok(Some(_)) if before - input.len() > bytes_max => Err(Malformed::HeadTooLarge),
-        Ok(Some(raw)) => check(raw, before - input.len()).map(Some),
-        Ok(None) if before >= bytes_max => Err(Malformed::HeadTooLarge),
-        Ok(None) => Ok(None),
-        Err(ParseError::Byte) => Err(Malformed::Request("")),
+    let mut raw = Raw::default();
+    match parse::head(Kind::Request, input, scan, &mut raw) {
+        Ok(true) if before - input.len() > bytes_max => Err(Malformed::HeadTooLarge),
+        Ok(true) => check(raw, before - input.len()).map(Some),
+        Ok(false) if before >= bytes_max => Err(Malformed::HeadTooLarge),
+        Ok(false) => Ok(None),
+        Err(ParseError::Byte | ParseError::Incomplete) => Err(Malformed::Request("")),
         Err(ParseError::FieldName) => Err(Malformed::Request("invalid header name")),
         Err(ParseError::TooManyFields) => Err(Malformed::HeadTooLarge),
         Err(ParseError::Version) if before >= bytes_max => Err(Malformed::HeadTooLarge),
@@ -75,7 +53,7 @@ pub(super) fn head(input: &mut BytesMut, scan: &mut Scan, bytes_max: usize) -> R
 }
 
 /// Distinguishes an unsupported version from a malformed request line.
-fn version_error(input: &[u8]) -> Result<Option<Head>, Malformed> {
+fn version_error(input: &[u8]) -> Result<Option<Parsed>, Malformed> {
     let Some(end) = input.iter().position(|byte| *byte == b'\n') else { return Ok(None) };
     let line = input[..end].strip_suffix(b"\r").unwrap_or(&input[..end]);
     match line.splitn(3, |byte| *byte == b' ').last() {
@@ -88,11 +66,12 @@ fn version_error(input: &[u8]) -> Result<Option<Head>, Malformed> {
     }
 }
 
-fn check(raw: Raw, length: usize) -> Result<Head, Malformed> {
-    let Raw { first, second, minor_version, mut fields, framing, whole, is_canonical } = raw;
+#[inline]
+fn check(raw: Raw, length: usize) -> Result<Parsed, Malformed> {
+    let Raw { start: StartLine { first, second, minor_version }, host, mut fields, framing } = raw;
     let version = if minor_version == 0 { Version::HTTP_10 } else { Version::HTTP_11 };
     let modern = version == Version::HTTP_11;
-    let method = Method::from_bytes(&first).map_err(|_| Malformed::Request(""))?;
+    let method = Method::from_bytes(fields.at(first)).map_err(|_| Malformed::Request(""))?;
     if modern && framing.hosts == 0 && method != Method::CONNECT {
         return Err(Malformed::Request("missing required Host header"));
     }
@@ -114,58 +93,42 @@ fn check(raw: Raw, length: usize) -> Result<Head, Malformed> {
     }
     if !modern {
         // HTTP/1.0 cannot switch protocols, and the request goes on as HTTP/1.1.
-        fields.remove(UPGRADE);
+        fields.remove(Name::Upgrade);
     }
-    let (uri, as_it_came) = target_of(&method, second, &mut fields)?;
-    Ok(Head {
-        bytes: memory::of_head(length, fields.len()),
-        charge: None,
-        method,
-        uri,
-        as_it_came,
-        raw: (!is_canonical).then_some(whole),
-        version,
-        fields,
-        expects_continue: modern && framing.expect.is_some() && !decoder.is_done(),
-        decoder,
-        keep_alive,
-        upgrade: modern && framing.upgrade && framing.has_upgrade,
-    })
+    let upgrade = framing.upgrade && fields.has(Name::Upgrade);
+    let bytes = memory::of_head(length, fields.len());
+    let mut head = RequestHead::of(method, version, host, fields);
+    match head.at(second) {
+        target if target.len() > target::BYTES_MAX => return Err(Malformed::TargetTooLong),
+        [b'/', ..] => head.parse_target(second).ok_or(Malformed::Request(""))?,
+        _ => set_other_target(&mut head, second)?,
+    }
+    let expects_continue = modern && framing.expect.is_some() && !decoder.is_done();
+    Ok(Parsed { head, decoder, keep_alive, expects_continue, upgrade, bytes })
 }
 
-/// Converts the target to origin form. An absolute target's authority replaces `Host`.
-fn target_of(method: &Method, raw: Bytes, fields: &mut HeaderMap) -> Result<(Uri, Option<AsItCame>), Malformed> {
-    if raw.len() > usize::from(u16::MAX) - 1 {
-        return Err(Malformed::TargetTooLong);
-    }
-    let bad = |_| Malformed::Request("");
-    if raw.first() == Some(&b'/') {
-        let (path, as_it_came) = target::path_and_query(raw).ok_or(Malformed::Request(""))?;
-        return Ok((Uri::from(path), as_it_came));
-    }
-    let uri = Uri::from_maybe_shared(raw).map_err(bad)?;
-    let uri = match (uri.scheme(), uri.authority()) {
-        (None, None) if uri.path() == "*" && uri.query().is_none() => Ok(uri),
-        (None, Some(to)) if method == Method::CONNECT && host::is_valid(to.as_str().as_bytes()) => Ok(uri),
+/// Sets a target that is not in origin form. An absolute target's authority replaces `Host`.
+#[cold]
+fn set_other_target(head: &mut RequestHead, target: Span) -> Result<(), Malformed> {
+    let uri = Uri::try_from(head.at(target)).map_err(|_| Malformed::Request(""))?;
+    match (uri.scheme(), uri.authority().map(Authority::as_str)) {
+        (None, None) if uri.path() == "*" && uri.query().is_none() => head.set_target("*"),
+        (None, Some(authority)) if head.method == Method::CONNECT && host::is_valid(authority.as_bytes()) => {
+            head.make_tunnel(target);
+        }
         (Some(_), Some(authority)) => {
-            let host = authority.as_str();
-            let host = host.rsplit_once('@').map_or(host, |(_, host)| host);
-            let host = HeaderValue::from_str(host).ok().filter(|host| host::is_valid(host.as_bytes()));
-            fields.insert(HOST, host.ok_or(Malformed::Request("malformed Host header"))?);
+            let host = authority.rsplit_once('@').map_or(authority, |(_, host)| host).as_bytes();
+            if !host::is_valid(host) {
+                return Err(Malformed::Request("malformed Host header"));
+            }
             // An empty path means the root, also before a query.
             let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
-            Uri::try_from([uri.path(), &query].concat()).map_err(bad)
+            head.set_target(&[uri.path(), &query].concat());
+            head.address(host);
         }
-        _ => Err(Malformed::Request("")),
-    }?;
-    Ok((uri, None))
-}
-
-/// The `Content-Length` of validated headers.
-pub(super) fn named_length(fields: &HeaderMap) -> Option<u64> {
-    let mut values = fields.get_all(CONTENT_LENGTH).iter();
-    let first = super::fields::length(values.next()?.as_bytes())?;
-    values.all(|value| super::fields::length(value.as_bytes()) == Some(first)).then_some(first)
+        _ => return Err(Malformed::Request("")),
+    }
+    Ok(())
 }
 
 #[cfg(test)]

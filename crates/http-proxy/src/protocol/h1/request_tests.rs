@@ -1,7 +1,7 @@
 use super::*;
 
 /// Parses input in pieces of `step` bytes, and also returns the leftover bytes.
-fn parse(input: &[u8], step: usize) -> Result<(Head, Vec<u8>), Malformed> {
+fn parse(input: &[u8], step: usize) -> Result<(Parsed, Vec<u8>), Malformed> {
     let mut buffer = BytesMut::new();
     let mut scan = Scan::default();
     let mut pieces = input.chunks(step);
@@ -15,10 +15,11 @@ fn parse(input: &[u8], step: usize) -> Result<(Head, Vec<u8>), Malformed> {
     }
 }
 
-fn show(head: &Head) -> String {
-    let fields = head.fields.iter().map(|(name, value)| format!("{name}={}", value.as_bytes().escape_ascii()));
+fn show(parsed: &Parsed) -> String {
+    let head = http::request::Parts::from(&parsed.head);
+    let fields = head.headers.iter().map(|(name, value)| format!("{name}={}", value.as_bytes().escape_ascii()));
     let fields = fields.collect::<Vec<_>>().join("&");
-    format!("{} {} {:?} {:?} {} [{fields}]", head.method, head.uri, head.version, head.decoder, head.keep_alive)
+    format!("{} {} {:?} {:?} {} [{fields}]", head.method, head.uri, head.version, parsed.decoder, parsed.keep_alive)
 }
 
 #[test]
@@ -70,7 +71,7 @@ fn valid_heads_are_read_the_same_however_they_are_cut() {
         }
     }
     let latin = b"GET / HTTP/1.1\r\nHost: h\r\nX-L: caf\xe9\r\n\r\n";
-    assert_eq!(parse(latin, 1).unwrap().0.fields["x-l"].as_bytes(), b"caf\xe9");
+    assert_eq!(parse(latin, 1).unwrap().0.head.header("x-l").unwrap(), b"caf\xe9");
 }
 
 #[test]
@@ -189,7 +190,8 @@ fn a_head_is_bounded_in_bytes_and_fields() {
         format!("GET / HTTP/1.1\r\nHost: h\r\n{fields}\r\n")
     };
     for (fields, ok) in [(63, true), (64, true), (500, true), (1023, true), (1024, false), (40_000, false)] {
-        let found = parse(of(fields).as_bytes(), 8192).map(|(head, _)| head.fields.len());
+        let found =
+            parse(of(fields).as_bytes(), 8192).map(|(head, _)| head.head.len() + usize::from(head.head.has_host()));
         assert_eq!(found, if ok { Ok(fields + 1) } else { Err(Malformed::HeadTooLarge) });
     }
     for (value, ok) in [(900_000, true), (1_200_000, false)] {

@@ -3,10 +3,10 @@ use http::Response;
 
 fn written(method: Method, version: Version, keep_alive: bool, response: Response<()>, exact: Option<u64>) -> String {
     let asked = RequestTraits::of(&method, version, true, keep_alive);
-    let parts = response.into_parts().0;
+    let parts = ResponseHead::from(&response.into_parts().0);
     let plan = Plan::of(&asked, &parts, exact);
     let mut out = Vec::new();
-    write(&asked, plan, &parts, exact, &mut out);
+    write(&asked, plan, &parts, exact, 0, &mut out);
     let text = String::from_utf8(out).unwrap();
     let lines = text.split("\r\n").filter(|line| !line.is_empty() && !line.starts_with("Date: "));
     format!("{} {:?} {}", lines.collect::<Vec<_>>().join("|"), plan.encoder, plan.keep_alive)
@@ -98,10 +98,10 @@ fn a_date_is_added_unless_there_is_one() {
     let asked = RequestTraits::of(&Method::GET, Version::HTTP_11, false, true);
     for (given, count) in [(None, 1), (Some("Mon, 01 Jan 2024 00:00:00 GMT"), 1)] {
         let response = Response::builder();
-        let response = given.into_iter().fold(response, |response, date| response.header(DATE, date));
-        let parts = response.body(()).unwrap().into_parts().0;
+        let response = given.into_iter().fold(response, |response, date| response.header("date", date));
+        let parts = ResponseHead::from(&response.body(()).unwrap().into_parts().0);
         let mut out = Vec::new();
-        write(&asked, Plan::of(&asked, &parts, Some(0)), &parts, Some(0), &mut out);
+        write(&asked, Plan::of(&asked, &parts, Some(0)), &parts, Some(0), 0, &mut out);
         let text = String::from_utf8(out).unwrap();
         assert_eq!(text.matches("\r\nDate: ").count(), count);
         assert!(given.is_none_or(|given| text.contains(given)));

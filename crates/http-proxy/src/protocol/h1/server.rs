@@ -1,26 +1,30 @@
 //! The request loop of a downstream HTTP/1 connection.
 
-use super::exchange::{After, handled, send_result};
-use super::fast::{self, Answered, Answering, Exchanged, FastRequest, Held, Rewritten, Rules};
+use super::exchange::{After, Exchanged, Start, exchange};
 use super::incoming::Incoming;
 use super::limits::{BUFFER_BYTES, UNFINISHED_TIME_MAX};
 use super::lines::{Scan, empty_lines};
-use super::link::{Link, State};
+use super::link::{Link, Open, State};
 use super::malformed::Malformed;
-use super::presence::{DisconnectHint, Guess};
-use super::request::{self, Head};
+use super::parked::Parked;
+use super::presence::{DisconnectHint, Guess, Recheck};
+use super::request::{self, Parsed};
+use super::response::RequestTraits;
+use super::splice::Spliced;
 use super::upgrade::Upgraded;
 use super::{closing, malformed};
 use crate::admission::memory::HeadCharge;
+use crate::message::request::RequestHead;
 use crate::net::socket::Socket;
+use crate::scheduling::in_place;
 use crate::scheduling::wheel::{Sleep, Wheel};
 use crate::server::blocked_write::{BlockedWrite, Progress};
 use crate::server::close::Input;
+use crate::server::handled::Handled;
 use bytes::Bytes;
-use http::{Request, Response};
 use http_body::Body;
 use std::fmt::Display;
-use std::future::Future;
+use std::future::{Future, poll_fn};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -55,123 +59,105 @@ pub struct ConnectionOptions<'c, G> {
     /// Decides whether a client has disconnected. Called at EOF, then every 25 ms while that is
     /// unclear. `|_| Guess::Here` serves until a write fails.
     pub gone: G,
-    /// How to rewrite fast requests; `None` disables the fast path.
-    pub fast_path: Option<Rules>,
     /// Set if the owner drains a connection that stays idle or unused. The head timeout then starts only with a
     /// head's first byte, and responses advertise these seconds unless they are 0.
     pub idle_seconds: Option<u32>,
 }
 
 /// Handles the requests of one connection.
-pub trait RequestHandler<B> {
-    /// Handles a request on the general path.
-    fn general(&self, request: Request<Incoming>) -> impl Future<Output = Response<B>>;
+pub trait Handler {
+    type Body: Body<Data = Bytes, Error: Display> + Unpin;
+    /// A request that waits while its connection is [`Parked`].
+    type Held;
 
-    /// How long an idle connection stays open during a drain.
-    fn linger(&self) -> Duration {
-        Duration::ZERO
+    fn handle(&self, head: RequestHead, body: Incoming) -> impl Future<Output = Handled<Self::Body, Self::Held>>;
+
+    /// Called when a request begins or resumes. The result is applied to the response's body.
+    fn begin(&self) -> impl FnOnce(Self::Body) -> Self::Body {
+        |body| body
     }
 
-    /// [`RequestHandler::linger`], or `None` while the drain is only announced, and idle connections stay.
-    #[doc(hidden)]
-    fn drain_linger(&self) -> Option<Duration> {
-        Some(self.linger())
-    }
-
-    /// Handles a fast request; required if [`ConnectionOptions::fast_path`] is set. `None` closes the
-    /// connection.
-    fn fast(&self, request: FastRequest) -> impl Future<Output = Option<Answered<B>>> {
-        drop(request);
-        std::future::ready(None)
+    /// How long an idle connection stays open during a drain, or `None` while the drain is only announced.
+    fn linger(&self) -> Option<Duration> {
+        Some(Duration::ZERO)
     }
 
     /// Called when the connection begins with a TLS handshake, before that is refused.
-    #[doc(hidden)]
     fn note_tls_handshake(&self) {}
 
     /// Called while a response cannot be written. Ready to abandon it.
-    #[doc(hidden)]
-    fn poll_blocked(_: &mut B, _: &mut BlockedWrite, _: Progress<'_>, _: &mut Context<'_>) -> Poll<()> {
+    fn poll_blocked(_: &mut Self::Body, _: &mut BlockedWrite, _: Progress<'_>, _: &mut Context<'_>) -> Poll<()> {
         Poll::Pending
     }
-}
 
-impl<H, F, B> RequestHandler<B> for H
-where
-    H: Fn(Request<Incoming>) -> F,
-    F: Future<Output = Response<B>>,
-{
-    fn general(&self, request: Request<Incoming>) -> impl Future<Output = Response<B>> {
-        self(request)
+    /// Moves up to this many of the body's next bytes into a pipe, if they are in a socket.
+    fn splice(_: &mut Self::Body, _: u64) -> Option<Spliced> {
+        None
     }
 }
 
-pub enum End<B> {
+pub enum End<T> {
     Closed,
     /// It went to an [`super::OnUpgrade`].
     Upgraded,
     /// The client sent the HTTP/2 preface, which is still unread.
     Http2(Upgraded),
     /// The request is queued. Continue with [`resume_connection`].
-    Held(Held<B>),
+    Held(Parked<T>),
 }
 
 const H2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 /// The type and the major version of the record that holds a ClientHello.
 const TLS_HANDSHAKE: [u8; 2] = [0x16, 0x03];
 
+/// What [`resume_connection`] gets the response from.
+type Resumed<H> = Pin<Box<dyn Future<Output = Handled<<H as Handler>::Body, <H as Handler>::Held>> + Send>>;
+
 /// Serves a connection, which should have `TCP_NODELAY` set. Once `drain` is ready the current
-/// request is the last, and an idle connection closes after [`RequestHandler::linger`].
+/// request is the last, and an idle connection closes after [`Handler::linger`].
 ///
 /// A client disconnect drops the handler's future or the response body.
-#[doc(hidden)]
-pub fn serve_connection<H, B, G, D>(
+pub fn serve_connection<H, G, D>(
     socket: impl Into<Socket>,
     conditions: ConnectionOptions<'_, G>,
     drain: D,
     handler: H,
-) -> impl Future<Output = End<B>>
+) -> impl Future<Output = End<H::Held>>
 where
-    H: RequestHandler<B>,
-    B: Body<Data = Bytes> + Unpin,
-    B::Error: Display,
+    H: Handler,
     G: Fn(DisconnectHint) -> Guess,
     D: Future<Output = ()> + Unpin,
 {
-    run((Open(Link::new(socket.into())), None), conditions, drain, handler)
+    run(Open(Link::new(socket.into())), None::<(_, Resumed<H>)>, conditions, drain, handler)
 }
 
-/// A queued request's connection, and the future of its response.
-pub type Resumed<B> = (Held<B>, Answering<B>);
-
-/// Responds to a queued request, then continues like [`serve_connection`].
-#[doc(hidden)]
-pub fn resume_connection<H, B, G, D>(
-    (held, responding): Resumed<B>,
+/// Sends the response that `resume` makes of a queued request, then continues like [`serve_connection`].
+pub fn resume_connection<H, R, G, D>(
+    Parked { request, link, traits, .. }: Parked<H::Held>,
+    resume: impl FnOnce(H::Held) -> R,
     conditions: ConnectionOptions<'_, G>,
     drain: D,
     handler: H,
-) -> impl Future<Output = End<B>>
+) -> impl Future<Output = End<H::Held>>
 where
-    H: RequestHandler<B>,
-    B: Body<Data = Bytes> + Unpin,
-    B::Error: Display,
+    H: Handler,
+    R: Future<Output = Handled<H::Body, H::Held>>,
     G: Fn(DisconnectHint) -> Guess,
     D: Future<Output = ()> + Unpin,
 {
-    run((held.link, Some(responding)), conditions, drain, handler)
+    run(link, Some((traits, resume(request))), conditions, drain, handler)
 }
 
-fn run<H, B, G, D>(
-    (open, mut held): (Open, Option<Answering<B>>),
+fn run<H, R, G, D>(
+    open: Open,
+    mut resumed: Option<(RequestTraits, R)>,
     conditions: ConnectionOptions<'_, G>,
     drain: D,
     handler: H,
-) -> impl Future<Output = End<B>>
+) -> impl Future<Output = End<H::Held>>
 where
-    H: RequestHandler<B>,
-    B: Body<Data = Bytes> + Unpin,
-    B::Error: Display,
+    H: Handler,
+    R: Future<Output = Handled<H::Body, H::Held>>,
     G: Fn(DisconnectHint) -> Guess,
     D: Future<Output = ()> + Unpin,
 {
@@ -180,69 +166,41 @@ where
     async move {
         let Open(link) = &open;
         let mut since = conditions.idle_seconds.is_none().then(Instant::now);
-        // All fast requests of the connection reuse one timer.
-        let mut timer = None;
-        loop {
-            let next = if let Some(responding) = held.take() {
-                Next::Answering(responding)
+        let after = loop {
+            let (traits, start) = if let Some((traits, resumed)) = resumed.take() {
+                (traits, Start::Resumed(resumed))
             } else {
-                let scan = Scan::default();
-                let mut waiting = Waiting { link, conditions: &conditions, since, timer: None, scan, charge: None };
-                std::future::poll_fn(|cx| waiting.poll(&mut drain, &handler, cx)).await
+                let mut waiting = Waiting::new(link, &conditions, since);
+                match poll_fn(|cx| waiting.poll(&mut drain, &handler, cx)).await {
+                    Ok(next) => next,
+                    Err(Stop::Ended) => return End::Closed,
+                    Err(Stop::Http2) => return preface(link),
+                    Err(Stop::TimedOut) => break Ok(After::Close(Input::Finished)),
+                    Err(Stop::Refused(response)) => break Err(response),
+                }
             };
             // Each exchange is boxed, so that an idle connection's future stays small.
-            let after = match next {
-                Next::Ended => return End::Closed,
-                Next::TimedOut => After::Close(Input::Finished),
-                Next::Http2 => return preface(link),
-                Next::Refused(response) => Box::pin(closing::refuse(link, conditions.wheel, response)).await,
-                Next::Fast(found, turn) => {
-                    let begin = |timer| handler.fast(FastRequest::new(found, link.clone(), turn, timer));
-                    match Box::pin(fast::exchange::<H, _, _, _, _>(link, &conditions, &mut drain, &mut timer, begin))
-                        .await
-                    {
-                        Exchanged::Over(after) => after,
-                        Exchanged::Held(turn) => return End::Held(Held::new(open, turn)),
-                    }
+            match in_place::pinned(|| exchange(link, &conditions, &mut drain, &handler, traits, start)).await {
+                Exchanged::Over(After::Next) => since = None,
+                Exchanged::Over(after) => break Ok(after),
+                Exchanged::Refused(response) => break Err(response),
+                Exchanged::Held(request, traits) => {
+                    return End::Held(Parked { request, link: open, traits, recheck: Recheck::default() });
                 }
-                Next::Answering(responding) => {
-                    match Box::pin(fast::exchange::<H, _, _, _, _>(link, &conditions, &mut drain, &mut timer, |_| {
-                        responding
-                    }))
-                    .await
-                    {
-                        Exchanged::Over(after) => after,
-                        Exchanged::Held(turn) => return End::Held(Held::new(open, turn)),
-                    }
-                }
-                Next::Request(head) => {
-                    let handled = Box::pin(handled(link, &conditions, head, &handler)).await;
-                    Box::pin(send_result::<H, _, _, _>(link, &conditions, &mut drain, handled)).await
-                }
-            };
-            match after {
-                After::Next => since = None,
-                After::Close(input) => {
-                    Box::pin(closing::close(link, input, conditions.wheel)).await;
-                    return End::Closed;
-                }
-                After::Closed => return End::Closed,
-                After::Upgraded => return End::Upgraded,
             }
+        };
+        let after = match after {
+            Ok(after) => after,
+            Err(response) => Box::pin(closing::refuse(link, conditions.wheel, response)).await,
+        };
+        if let After::Close(input) = after {
+            Box::pin(closing::close(link, input, conditions.wheel)).await;
         }
+        if after == After::Upgraded { End::Upgraded } else { End::Closed }
     }
 }
 
-/// Closes the socket when the driver is dropped, even if a request body outlives it.
-pub(super) struct Open(pub(super) Arc<Link>);
-
-impl Drop for Open {
-    fn drop(&mut self) {
-        self.0.close();
-    }
-}
-
-fn preface<B>(link: &Link) -> End<B> {
+fn preface<T>(link: &Link) -> End<T> {
     let mut state = link.state();
     let read = std::mem::take(&mut state.inbox.bytes).freeze();
     match state.socket.take() {
@@ -267,19 +225,19 @@ impl<D: Future<Output = ()> + Unpin> Drain<D> {
     }
 
     /// When the connection closes if it stays idle; `None` until its linger has started.
-    fn closes_at<B>(&mut self, handler: &impl RequestHandler<B>, cx: &mut Context<'_>) -> Option<Instant> {
+    fn closes_at(&mut self, handler: &impl Handler, cx: &mut Context<'_>) -> Option<Instant> {
         if self.poll(cx) && self.closes_at.is_none() {
-            self.closes_at = handler.drain_linger().map(|linger| Instant::now() + linger);
+            self.closes_at = handler.linger().map(|linger| Instant::now() + linger);
         }
         self.closes_at
     }
 }
 
-enum Next<B> {
-    Request(Box<Head>),
-    /// With the request's sequence number.
-    Fast(Box<Rewritten>, u64),
-    Answering(Answering<B>),
+/// The connection's next request.
+type Next<R> = Result<(RequestTraits, Start<R>), Stop>;
+
+/// Why there is none.
+enum Stop {
     /// With the encoded response.
     Refused(Vec<u8>),
     Http2,
@@ -301,30 +259,34 @@ struct Waiting<'a, G> {
     charge: Option<HeadCharge>,
 }
 
-impl<G> Waiting<'_, G> {
-    fn poll<B, D: Future<Output = ()> + Unpin>(
+impl<'a, G> Waiting<'a, G> {
+    fn new(link: &'a Arc<Link>, conditions: &'a ConnectionOptions<'a, G>, since: Option<Instant>) -> Self {
+        Waiting { link, conditions, since, timer: None, scan: Scan::default(), charge: None }
+    }
+
+    fn poll<R, D: Future<Output = ()> + Unpin>(
         &mut self,
         drain: &mut Drain<D>,
-        handler: &impl RequestHandler<B>,
+        handler: &impl Handler,
         cx: &mut Context<'_>,
-    ) -> Poll<Next<B>> {
+    ) -> Poll<Next<R>> {
         let mut state = self.link.state();
         loop {
             if state.turn == 0 && state.inbox.bytes.starts_with(&TLS_HANDSHAKE) {
                 handler.note_tls_handshake();
-                return Poll::Ready(Next::Refused(Malformed::Request("").encoded(false)));
+                return Poll::Ready(Err(Stop::Refused(Malformed::Request("").encoded(false))));
             }
             if !state.inbox.bytes.is_empty()
-                && let Some(next) = self.parse(&mut state, cx)
+                && let Some(next) = self.parse(&mut state).transpose()
             {
                 return Poll::Ready(next);
             }
             if state.inbox.ended {
-                return Poll::Ready(Next::Ended);
+                return Poll::Ready(Err(Stop::Ended));
             }
             match state.poll_fill(cx) {
                 Poll::Ready(Ok(_)) => {}
-                Poll::Ready(Err(_)) => return Poll::Ready(Next::Ended),
+                Poll::Ready(Err(_)) => return Poll::Ready(Err(Stop::Ended)),
                 Poll::Pending => break,
             }
         }
@@ -333,7 +295,7 @@ impl<G> Waiting<'_, G> {
         if !idle {
             state.inbox.shrink();
             if HeadCharge::renew_stalled(&mut self.charge, state.inbox.bytes.len()).is_err() {
-                return Poll::Ready(Next::Refused(malformed::no_memory(is_head_only(&state.inbox.bytes))));
+                return Poll::Ready(Err(Stop::Refused(malformed::no_memory(is_head_only(&state.inbox.bytes)))));
             }
         }
         drop(state);
@@ -349,55 +311,40 @@ impl<G> Waiting<'_, G> {
         }
     }
 
-    fn poll_timeout<B>(&mut self, due: Instant, cx: &mut Context<'_>) -> Poll<Next<B>> {
+    fn poll_timeout<R>(&mut self, due: Instant, cx: &mut Context<'_>) -> Poll<Next<R>> {
         let timer = self.timer.get_or_insert_with(|| Box::new(self.conditions.wheel.sleep_until(due)));
         if timer.deadline() != due {
             timer.reset(due);
         }
         ready!(Pin::new(&mut **timer).poll(cx));
         // Input that has arrived will wake this task, and may be a whole request.
-        if self.link.state().has_unseen() { Poll::Pending } else { Poll::Ready(Next::TimedOut) }
+        if self.link.state().has_unseen() { Poll::Pending } else { Poll::Ready(Err(Stop::TimedOut)) }
     }
 
     /// Parses the buffered input; `None` if more is needed.
-    fn parse<B>(&mut self, state: &mut State, cx: &mut Context<'_>) -> Option<Next<B>> {
-        let settings = self.conditions.settings;
-        if state.turn == 0
-            && H2_PREFACE.starts_with(&state.inbox.bytes[..state.inbox.bytes.len().min(H2_PREFACE.len())])
-        {
-            return (state.inbox.bytes.len() >= H2_PREFACE.len()).then_some(Next::Http2);
-        }
-        if !self.scan.unfinished
-            && let Some(rules) = &self.conditions.fast_path
-            && let Some(found) = take_fast(state, rules, settings.head_bytes_max, cx)
-        {
-            state.close_requested = !found.keep_alive;
-            return Some(Next::Fast(found, state.begin_fast()));
-        }
+    #[inline]
+    fn parse<R>(&mut self, state: &mut State) -> Result<Option<(RequestTraits, Start<R>)>, Stop> {
         let input = &mut state.inbox.bytes;
-        let head_only = is_head_only(input);
-        let head = match request::head(input, &mut self.scan, settings.head_bytes_max) {
-            Ok(head) => head,
-            Err(what) => return Some(Next::Refused(what.encoded(head_only))),
-        };
-        if HeadCharge::renew(&mut self.charge, head.as_ref().map_or(input.len(), |head| head.bytes)).is_err() {
-            return Some(Next::Refused(malformed::no_memory(head_only)));
+        if state.turn == 0 && H2_PREFACE.starts_with(&input[..input.len().min(H2_PREFACE.len())]) {
+            return if input.len() >= H2_PREFACE.len() { Err(Stop::Http2) } else { Ok(None) };
         }
-        let mut head = Box::new(head?);
+        let head_only = is_head_only(input);
+        let parsed = request::head(input, &mut self.scan, self.conditions.settings.head_bytes_max);
+        let parsed = parsed.map_err(|what| Stop::Refused(what.encoded(head_only)))?;
+        let renewed = HeadCharge::renew(&mut self.charge, parsed.as_ref().map_or(input.len(), |parsed| parsed.bytes));
+        renewed.map_err(|_| Stop::Refused(malformed::no_memory(head_only)))?;
+        let Some(parsed) = parsed else { return Ok(None) };
+        let turn = state.begin(&parsed);
+        let Parsed { mut head, decoder, upgrade, keep_alive, .. } = parsed;
         head.charge = self.charge.take();
-        Some(Next::Request(head))
+        let traits = RequestTraits::of(&head.method, head.version, upgrade, keep_alive);
+        let body = Incoming::new(self.link.clone(), turn, decoder.hint(), traits.may_upgrade);
+        Ok(Some((traits, Start::Request(head, body))))
     }
 }
 
 fn is_head_only(input: &[u8]) -> bool {
     input[empty_lines(input)..].starts_with(b"HEAD ")
-}
-
-/// A fast request, if one is there.
-fn take_fast(state: &mut State, rules: &Rules, head_bytes_max: usize, cx: &mut Context<'_>) -> Option<Box<Rewritten>> {
-    let State { inbox, socket, .. } = state;
-    let socket = socket.as_mut()?;
-    fast::take(inbox, rules, head_bytes_max, |inbox| drop(inbox.poll_fill(socket, cx)))
 }
 
 const _: () = assert!(H2_PREFACE.len() < BUFFER_BYTES[0]);

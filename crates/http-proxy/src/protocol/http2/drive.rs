@@ -2,12 +2,11 @@
 
 use super::connection::{Connection, Limits, Side};
 use super::link::Link;
-use super::outbox::SLICES;
 use super::reason::{Error, Reason};
 use crate::net::socket::Socket;
 use bytes::Bytes;
 use std::cell::RefCell;
-use std::io::{self, IoSlice};
+use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -215,15 +214,7 @@ fn write_out(socket: &mut Socket, connection: &mut Connection, cx: &mut Context<
         if connection.outbox.is_empty() {
             return Pin::new(socket).poll_flush(cx);
         }
-        let mut slices = [IoSlice::new(&[]); SLICES];
-        let count = connection.outbox.slices(&mut slices);
-        let written = match &slices[..count] {
-            [one] => ready!(Pin::new(&mut *socket).poll_write(cx, one))?,
-            more => ready!(Pin::new(&mut *socket).poll_write_vectored(cx, more))?,
-        };
-        if written == 0 {
-            return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
-        }
+        let written = ready!(connection.outbox.poll_write(socket, cx))?;
         connection.written(written);
     }
 }

@@ -1,10 +1,12 @@
 //! Runs a connection on byte slices, for fuzzing.
 
 use super::connection::{Connection, Key, Limits, Piece, Side};
-use super::hpack::{Decoder, Discard, Encoder, Line};
-use super::outbox::SLICES;
+use super::hpack::{Decoder, Discard, Encoder};
+use crate::message::fields::Fields;
+use crate::message::request::RequestHead;
+use crate::net::outbox::SLICES;
 use bytes::Bytes;
-use http::{HeaderMap, HeaderValue, Request, StatusCode};
+use http::{HeaderMap, Method, StatusCode, request};
 use std::io::IoSlice;
 use std::task::{Context, Poll, Waker};
 
@@ -35,7 +37,8 @@ impl Bare {
     pub fn client(requests: usize) -> Bare {
         let mut bare = Bare::new(Side::Client);
         for number in 0..requests {
-            let head = Request::post("http://shop.example/a?b").body(()).unwrap_or_default().into_parts().0;
+            let mut head = RequestHead::new(Method::POST, "/a?b");
+            head.address(b"shop.example");
             let has_body = number % 2 == 1;
             if let Poll::Ready(Ok(key)) = bare.connection.poll_open(&cx(), &head, has_body) {
                 bare.streams.push(Stream::new(key, true));
@@ -61,11 +64,12 @@ impl Bare {
 
     /// Reads all streams. A server responds to each with `body`, and releases it.
     pub fn conclude(&mut self, body: &Bytes) -> &[Stream] {
-        while let Some((key, head, has_reader)) = self.connection.accept() {
+        while let Some((key, request, has_reader)) = self.connection.accept() {
             let mut stream = Stream::new(key, has_reader);
-            stream.fields.push(head.fields);
+            stream.fields.push(request::Parts::from(&request.head).headers);
             self.read(&mut stream);
-            let fields = HeaderMap::from_iter([(http::header::SERVER, HeaderValue::from_static("bare"))]);
+            let mut fields = Fields::default();
+            fields.append_header("server", b"bare");
             let sent = self.connection.send_response(key, StatusCode::OK, &fields, false);
             if sent.is_ok() {
                 let _ = self.connection.send_data(key, body.clone(), true);
@@ -80,7 +84,7 @@ impl Bare {
         for stream in streams.iter_mut().filter(|stream| stream.fields.is_empty()) {
             if let Poll::Ready(response) = self.connection.poll_response(stream.key, &cx()) {
                 match response {
-                    Ok(head) => stream.fields.push(head.fields),
+                    Ok(response) => stream.fields.push(response.head.to_map()),
                     Err(error) => stream.end = Some(error.to_string()),
                 }
                 self.read(stream);
@@ -117,7 +121,7 @@ impl Stream {
 pub fn check_hpack(blocks: &[&[u8]], step: usize) {
     let decode = |decoder: &mut Decoder, block: &[u8]| {
         let mut lines = Vec::new();
-        (decoder.read(block, &mut |line, _| lines.push(line)).is_ok(), lines)
+        (decoder.read(block, &mut |line| lines.push(line.with(line.text.to_vec()))).is_ok(), lines)
     };
     let dynamic_table: Vec<u8> = (0xbe..0xff).collect();
     let mut decoder = Decoder::new();
@@ -132,11 +136,7 @@ pub fn check_hpack(blocks: &[&[u8]], step: usize) {
         assert_eq!(decode(&mut decoder, &dynamic_table), decode(&mut discarding, &dynamic_table));
         let mut encoded = Vec::new();
         encoder.begin(&mut encoded);
-        lines.retain(|line| {
-            let Line::Field(name, value) = line else { return false };
-            encoder.field(&mut encoded, name.as_str(), value);
-            true
-        });
+        lines.retain(|line| line.field().map(|field| encoder.field(&mut encoded, field)).is_some());
         assert_eq!(decode(&mut next_hop, &encoded), (true, lines));
     }
 }

@@ -1,106 +1,71 @@
 //! Prepares outgoing heads: removes connection-specific headers and adds length and date.
 
+use super::message::OF_CONNECTIONS;
+use crate::message::fields::Fields;
+use crate::message::headers;
+use crate::message::name::Name;
+use crate::message::request::RequestHead;
 use crate::protocol::h1;
-use http::header::{CONNECTION, CONTENT_LENGTH, DATE, TE, TRANSFER_ENCODING, UPGRADE};
-use http::{HeaderMap, HeaderName, HeaderValue, Method};
+use http::Method;
 use http_body::Body;
-use std::cell::RefCell;
-
-const KEEP_ALIVE: HeaderName = HeaderName::from_static("keep-alive");
-const PROXY_CONNECTION: HeaderName = HeaderName::from_static("proxy-connection");
-const OF_CONNECTIONS: [HeaderName; 5] = [CONNECTION, KEEP_ALIVE, PROXY_CONNECTION, TRANSFER_ENCODING, UPGRADE];
 
 /// Completes a request head for a server.
-pub(crate) fn for_server(method: &Method, fields: &mut HeaderMap, body: &impl Body) {
-    let seen = look(fields, true);
-    if !seen.length
+pub(crate) fn for_server(head: &mut RequestHead, body: &impl Body) {
+    strip(head);
+    if head.get(Name::Te).is_some_and(|value| value != b"trailers") {
+        head.remove(Name::Te);
+    }
+    if !head.has(Name::ContentLength)
         && let Some(length) = body.size_hint().exact()
-        && (length > 0 || !matches!(*method, Method::GET | Method::HEAD | Method::DELETE | Method::CONNECT))
+        && (length > 0 || !matches!(head.method, Method::GET | Method::HEAD | Method::DELETE | Method::CONNECT))
     {
-        fields.insert(CONTENT_LENGTH, HeaderValue::from(length));
+        head.append(Name::ContentLength, length.to_string().as_bytes());
     }
 }
 
 /// A response's head on its way to a client.
-pub(super) fn for_client(fields: &mut HeaderMap, body: &impl Body) {
-    let seen = look(fields, false);
-    if !seen.date {
-        fields.insert(DATE, date());
+pub(super) fn for_client(fields: &mut Fields, body: &impl Body) {
+    strip(fields);
+    fields.remove(Name::Te);
+    if !fields.has(Name::Date) {
+        fields.append(Name::Date, &h1::date());
     }
-    if !seen.length
+    if !fields.has(Name::ContentLength)
         && !body.is_end_stream()
         && let Some(length) = body.size_hint().exact()
     {
-        fields.insert(CONTENT_LENGTH, HeaderValue::from(length));
+        fields.append(Name::ContentLength, length.to_string().as_bytes());
     }
 }
 
-/// Which headers a head already has.
-#[derive(Default)]
-struct Seen {
-    length: bool,
-    date: bool,
-}
-
-/// Removes connection-specific headers, in one pass when there are none.
-fn look(fields: &mut HeaderMap, to_server: bool) -> Seen {
-    let mut seen = Seen::default();
-    let mut wrong = false;
-    for name in fields.keys() {
-        match name.as_str() {
-            "content-length" => seen.length = true,
-            "date" => seen.date = true,
-            "connection" | "keep-alive" | "proxy-connection" | "transfer-encoding" | "upgrade" => wrong = true,
-            "te" => wrong |= !to_server || fields.get(TE).is_some_and(|te| te != "trailers"),
-            _ => {}
-        }
-    }
-    if wrong {
-        strip(fields, to_server);
-        seen.length = fields.contains_key(CONTENT_LENGTH);
-        seen.date = fields.contains_key(DATE);
-    }
-    seen
-}
-
-fn strip(fields: &mut HeaderMap, to_server: bool) {
-    let named: Vec<HeaderName> = match fields.get(CONNECTION).and_then(|line| line.to_str().ok()) {
-        Some(line) => line.split(',').filter_map(|name| name.trim().parse().ok()).collect(),
-        None => Vec::new(),
-    };
-    named.iter().chain(&OF_CONNECTIONS).for_each(|name| {
-        fields.remove(name);
-    });
-    if !to_server || fields.get(TE).is_some_and(|te| te != "trailers") {
-        fields.remove(TE);
-    }
-}
-
-thread_local! {
-    static LAST: RefCell<Option<([u8; 29], HeaderValue)>> = const { RefCell::new(None) };
-}
-
-/// The current date, made once a second on each thread.
-fn date() -> HeaderValue {
-    let now = h1::date();
-    LAST.with_borrow_mut(|last| match last {
-        Some((at, value)) if *at == now => value.clone(),
-        _ => {
-            let value = HeaderValue::from_bytes(&now).unwrap_or(HeaderValue::from_static(""));
-            *last = Some((now, value.clone()));
-            value
-        }
-    })
+#[inline]
+fn strip(fields: &mut Fields) {
+    headers::remove_named_in_connection(fields);
+    fields.remove(OF_CONNECTIONS);
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::body::Body as OurBody;
+    use http::header::{CONTENT_LENGTH, DATE, HeaderMap, HeaderName, HeaderValue};
 
     fn fields(lines: &[(&'static str, &'static str)]) -> HeaderMap {
         let line = |(name, value)| (HeaderName::from_static(name), HeaderValue::from_static(value));
         lines.iter().copied().map(line).collect()
+    }
+
+    fn for_server(method: &Method, map: &mut HeaderMap, body: &OurBody) {
+        let mut head = RequestHead::new(method.clone(), "/");
+        map.iter().for_each(|(name, value)| head.append_header(name.as_str(), value.as_bytes()));
+        super::for_server(&mut head, body);
+        *map = head.to_map();
+    }
+
+    fn for_client(map: &mut HeaderMap, body: &OurBody) {
+        let mut fields = Fields::from_map(map);
+        super::for_client(&mut fields, body);
+        *map = fields.to_map();
     }
 
     #[test]

@@ -40,6 +40,16 @@ impl Incoming {
         !self.ended && self.stream.as_ref().is_some_and(Receiving::is_arriving)
     }
 
+    /// Takes a body that has arrived with its head.
+    pub(crate) fn take_arrived(&mut self) -> Option<Bytes> {
+        if self.ended || self.expects_continue {
+            return None;
+        }
+        let body = self.stream.as_mut()?.take_arrived()?;
+        self.ended = true;
+        Some(body)
+    }
+
     /// An empty body for CONNECT, which is not tunnelled over HTTP/2.
     pub(crate) fn shut(stream: Option<Receiving>) -> Incoming {
         Incoming { stream, length: Some(0), ended: true, interim: None, expects_continue: false }

@@ -1,11 +1,13 @@
 //! The shared handle to a connection, and the handles of its streams.
 
 use super::connection::{Connection, Key, Limits, Piece, Side};
-use super::message::{RequestHead, ResponseHead};
+use super::message::{Opened, Responded};
 use super::reason::{Error, Reason, Unprocessed};
+use crate::message::fields::Fields;
+use crate::message::request::RequestHead;
 use crate::protocol::h1::Interim;
 use bytes::Bytes;
-use http::{HeaderMap, StatusCode, request};
+use http::{HeaderMap, StatusCode};
 use parking_lot::{Mutex, MutexGuard};
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
@@ -41,7 +43,7 @@ impl Link {
     }
 
     /// Takes the next received request.
-    pub(super) fn accept(&self) -> Option<(RequestHead, Option<Receiving>, Sending)> {
+    pub(super) fn accept(&self) -> Option<(Opened, Option<Receiving>, Sending)> {
         let (key, head, has_body) = self.0.lock().accept()?;
         let receiving = has_body.then(|| Receiving { link: self.clone(), key });
         Some((head, receiving, Sending { link: self.clone(), key }))
@@ -69,7 +71,7 @@ impl Link {
     }
 
     /// The server's announced header list limit, if this head exceeds it.
-    pub(crate) fn exceeded_head_limit(&self, head: &request::Parts) -> Option<usize> {
+    pub(crate) fn exceeded_head_limit(&self, head: &RequestHead) -> Option<usize> {
         self.0.lock().exceeded_head_limit(head)
     }
 
@@ -79,7 +81,7 @@ impl Link {
     }
 
     /// Sends a 1xx response. False once the final response has begun.
-    pub(crate) fn send_interim(&self, id: u32, status: StatusCode, fields: &HeaderMap) -> bool {
+    pub(crate) fn send_interim(&self, id: u32, status: StatusCode, fields: &Fields) -> bool {
         self.with(|connection| connection.send_interim(id, status, fields))
     }
 
@@ -92,7 +94,7 @@ impl Link {
     pub(crate) fn poll_open(
         &self,
         cx: &Context<'_>,
-        head: &request::Parts,
+        head: &RequestHead,
         has_body: bool,
     ) -> Poll<Result<(Receiving, Option<Sending>), Error>> {
         self.with(|connection| connection.poll_open(cx, head, has_body)).map_ok(|key| {
@@ -108,12 +110,12 @@ pub(crate) struct Receiving {
 }
 
 impl Receiving {
-    pub(crate) fn poll_response(&mut self, cx: &Context<'_>) -> Poll<Result<Box<ResponseHead>, Error>> {
+    pub(crate) fn poll_response(&mut self, cx: &Context<'_>) -> Poll<Result<Responded, Error>> {
         self.link.0.lock().poll_response(self.key, cx)
     }
 
     /// Takes the 1xx responses that have arrived.
-    pub(crate) fn take_interim(&mut self) -> Vec<ResponseHead> {
+    pub(crate) fn take_interim(&mut self) -> Vec<Responded> {
         self.link.0.lock().take_interim(self.key)
     }
 
@@ -125,6 +127,17 @@ impl Receiving {
     /// The next piece, and whether it was the last.
     pub(super) fn poll_piece(&mut self, cx: &Context<'_>) -> Poll<(Option<Result<Piece, Error>>, bool)> {
         self.link.with(|connection| connection.poll_piece(self.key, cx))
+    }
+
+    /// Takes the whole body, if it has arrived as one piece.
+    pub(super) fn take_arrived(&mut self) -> Option<Bytes> {
+        let cx = Context::from_waker(Waker::noop());
+        self.link.with(|connection| {
+            match connection.is_one_piece(self.key).then(|| connection.poll_piece(self.key, &cx))? {
+                Poll::Ready((Some(Ok(Piece::Data(piece))), _)) => Some(piece),
+                _ => None,
+            }
+        })
     }
 
     /// See [`Connection::receive_progress`].
@@ -160,7 +173,7 @@ impl Sending {
         Interim::http2(self.link.clone(), self.link.0.lock().id(self.key))
     }
 
-    pub(super) fn send_response(&mut self, status: StatusCode, fields: &HeaderMap, end: bool) -> Result<(), Error> {
+    pub(super) fn send_response(&mut self, status: StatusCode, fields: &Fields, end: bool) -> Result<(), Error> {
         self.link.with(|connection| connection.send_response(self.key, status, fields, end))
     }
 

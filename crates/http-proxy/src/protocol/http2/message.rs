@@ -1,30 +1,32 @@
 //! Builds a message head from decoded headers and validates it (RFC 9113, section 8).
 
-use super::hpack::Line;
+use super::hpack::{Line, Role};
 use crate::admission::memory::{self, HeadCharge};
-use crate::message::target::AsItCame;
+use crate::message::fields::{Field, Fields, Span};
+use crate::message::name::{Name, Names};
+use crate::message::request::RequestHead;
+use crate::message::response::ResponseHead;
 use crate::message::{host, trailers};
-use http::header::HOST;
-use http::uri::{Authority, PathAndQuery, Scheme};
-use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri};
+use http::uri::Scheme;
+use http::{HeaderMap, Method, StatusCode, Version};
 
-/// The most headers that a header map can hold.
+/// The most headers of a head.
 const LINES_MAX: usize = 16 * 1024;
 
-/// The header map's initial capacity.
-const LINES_USUAL: usize = 6;
+/// The headers that HTTP/2 forbids.
+pub(super) const OF_CONNECTIONS: Names =
+    Names::of(&[Name::Connection, Name::KeepAlive, Name::ProxyConnection, Name::TransferEncoding, Name::Upgrade]);
 
-/// A head that is being decoded.
+/// A head that is being decoded. The values of its pseudo-headers lie in the buffer of `fields`.
 #[derive(Default)]
 pub(super) struct Message {
-    method: Option<Method>,
-    scheme: Option<Scheme>,
-    authority: Option<Option<Authority>>,
-    path: Option<PathAndQuery>,
-    raw_path: Option<Box<AsItCame>>,
-    status: Option<StatusCode>,
+    method: Option<Span>,
+    scheme: Option<Span>,
+    authority: Option<Span>,
+    path: Option<Span>,
+    status: Option<Span>,
     expects_continue: bool,
-    fields: HeaderMap,
+    fields: Fields,
     /// The declared content length.
     length: Option<u64>,
     /// The head is malformed.
@@ -38,21 +40,16 @@ pub(super) struct Message {
     bytes_max: usize,
 }
 
-pub(super) struct RequestHead {
-    pub(super) method: Method,
-    pub(super) uri: Uri,
-    /// The target as received, if `uri` holds it escaped.
-    pub(super) raw_path: Option<Box<AsItCame>>,
+/// The head that has opened a stream.
+pub(super) struct Opened {
+    pub(super) head: RequestHead,
     pub(super) expects_continue: bool,
-    pub(super) fields: HeaderMap,
     /// The declared content length.
     pub(super) length: Option<u64>,
-    pub(super) charge: Option<HeadCharge>,
 }
 
-pub(crate) struct ResponseHead {
-    pub(crate) status: StatusCode,
-    pub(crate) fields: HeaderMap,
+pub(crate) struct Responded {
+    pub(crate) head: ResponseHead,
     /// The declared content length.
     pub(crate) length: Option<u64>,
 }
@@ -76,64 +73,66 @@ impl Message {
 
     /// True for a HEAD request.
     pub(super) fn is_head_only(&self) -> bool {
-        self.method == Some(Method::HEAD)
+        self.method.is_some_and(|method| self.fields.at(method) == b"HEAD")
     }
 
     /// The first header present that HTTP/2 forbids, spelled as Go does.
+    #[inline]
     pub(super) fn connection_header(&self) -> Option<&'static str> {
-        let names = ["Connection", "Keep-Alive", "Proxy-Connection", "Transfer-Encoding", "Upgrade"];
-        names.into_iter().find(|name| self.wrong && self.fields.contains_key(*name))
+        const NAMES: [&str; 5] = ["Connection", "Keep-Alive", "Proxy-Connection", "Transfer-Encoding", "Upgrade"];
+        if !self.fields.has(OF_CONNECTIONS) {
+            return None;
+        }
+        NAMES.into_iter().find(|name| self.fields.header(name).is_some())
     }
 
-    /// Adds a header of `bytes` bytes.
-    pub(super) fn take(&mut self, line: Line, bytes: usize) {
-        self.bytes = self.bytes.saturating_add(bytes);
+    /// Adds a header.
+    #[inline]
+    pub(super) fn take(&mut self, line: Line<&[u8]>) {
+        self.bytes = self.bytes.saturating_add(line.bytes());
         if self.bytes > self.bytes_max || self.fields.len() >= LINES_MAX {
             self.bytes = usize::MAX;
             return;
         }
-        match line {
-            Line::Field(name, value) => self.field(name, value),
-            Line::Method(method) => put(&mut self.method, method, &mut self.wrong, &self.fields),
-            Line::Scheme(scheme) => put(&mut self.scheme, scheme, &mut self.wrong, &self.fields),
-            Line::Authority(authority) => put(&mut self.authority, authority, &mut self.wrong, &self.fields),
-            Line::Path(path) => put(&mut self.path, path, &mut self.wrong, &self.fields),
-            Line::RawPath(both) => {
-                put(&mut self.path, both.0, &mut self.wrong, &self.fields);
-                self.raw_path = Some(Box::new(both.1));
-            }
-            Line::Status(status) => put(&mut self.status, status, &mut self.wrong, &self.fields),
-            Line::Wrong(_) => self.wrong = true,
+        if let Some(field) = line.field() {
+            return self.field(field, line.text);
         }
+        let place = match line.role {
+            Role::Method => &mut self.method,
+            Role::Scheme => &mut self.scheme,
+            Role::Authority => &mut self.authority,
+            Role::Path => &mut self.path,
+            Role::Status => &mut self.status,
+            Role::Field(_) | Role::Invalid => return self.wrong = true,
+        };
+        // Each pseudo-header may appear once, before all regular headers.
+        self.wrong |= place.is_some() || !self.fields.is_empty() || !line.has_valid_value;
+        *place = Some(self.fields.store(line.value()));
     }
 
-    fn field(&mut self, name: HeaderName, mut value: HeaderValue) {
+    #[inline]
+    fn field(&mut self, field: Field<'_>, line: &[u8]) {
         // An HTTP/1 app would trim the blanks, and must read the same value as routing does. Framing stays strict.
-        if matches!(value.as_bytes(), [b' ' | b'\t', ..] | [.., b' ' | b'\t']) && name != "content-length" {
-            value = trimmed(value);
-        }
-        match name.as_str() {
-            "content-length" => match number(value.as_bytes()) {
+        let value = if field.name == Name::ContentLength { field.value } else { field.value.trim_ascii() };
+        match field.name {
+            Name::ContentLength => match number(value) {
                 Some(length) if self.length.is_none_or(|known| known == length) => self.length = Some(length),
                 _ => self.wrong = true,
             },
-            "connection" | "keep-alive" | "proxy-connection" | "transfer-encoding" | "upgrade" => self.wrong = true,
-            "expect" => self.expects_continue = value.as_bytes().eq_ignore_ascii_case(b"100-continue"),
-            "te" => self.wrong |= value != "trailers",
-            "host" => self.wrong_request |= self.fields.contains_key(HOST) || !host::is_valid(value.as_bytes()),
+            Name::Expect => self.expects_continue = value.eq_ignore_ascii_case(b"100-continue"),
+            Name::Te => self.wrong |= value != b"trailers",
+            Name::Host => self.wrong_request |= self.fields.has(Name::Host) || !host::is_valid(value),
             _ => {}
         }
-        if self.fields.is_empty() {
-            self.fields.reserve(LINES_USUAL);
+        if value.len() < field.value.len() {
+            return self.fields.push(Field { value, ..field });
         }
-        // A full map counts as an oversized head.
-        if self.fields.try_append(name, value).is_err() {
-            self.bytes = usize::MAX;
-        }
+        let line = self.fields.store(line);
+        self.fields.index_line(line, field.name, field.spelled.len() as u16, field.is_sensitive);
     }
 
     fn fits(&self, right: bool) -> Result<(), InvalidHead> {
-        match (self.bytes > self.bytes_max, right && !self.wrong) {
+        match (self.bytes > self.bytes_max, right && !self.wrong && !self.fields.has(OF_CONNECTIONS)) {
             (true, _) if self.no_memory => Err(InvalidHead::NoMemory),
             (true, _) => Err(InvalidHead::TooLarge),
             (false, true) => Ok(()),
@@ -141,37 +140,54 @@ impl Message {
         }
     }
 
-    pub(super) fn into_request(self) -> Result<RequestHead, InvalidHead> {
+    pub(super) fn into_request(self) -> Result<Opened, InvalidHead> {
         self.fits(self.status.is_none() && !self.wrong_request)?;
         let charge = self.charge()?;
-        let method = self.method.ok_or(InvalidHead::Malformed)?;
-        let connect = method == Method::CONNECT;
-        if connect != self.scheme.is_none() || connect != self.path.is_none() {
-            return Err(InvalidHead::Malformed);
+        let Message { expects_continue, length, .. } = self;
+        let mut head = self.into_request_head().ok_or(InvalidHead::Malformed)?;
+        if charge.is_some() {
+            // The buffer has grown by doubling, which the charge does not cover.
+            head.shrink();
         }
-        let authority = self.authority.flatten();
-        if authority.is_none() && !self.fields.contains_key(HOST) {
-            return Err(InvalidHead::Malformed);
-        }
-        let mut parts = http::uri::Parts::default();
-        // A `Uri` cannot have a scheme without an authority.
-        parts.scheme = if authority.is_some() { self.scheme } else { None };
-        parts.authority = authority;
-        parts.path_and_query = self.path;
-        let uri = Uri::from_parts(parts).map_err(|_| InvalidHead::Malformed)?;
-        let Message { raw_path, expects_continue, fields, length, .. } = self;
-        Ok(RequestHead { method, uri, raw_path, expects_continue, fields, length, charge })
+        head.charge = charge;
+        Ok(Opened { head, expects_continue, length })
     }
 
-    pub(super) fn into_response(self) -> Result<ResponseHead, InvalidHead> {
+    /// `None` if a pseudo-header is missing or invalid.
+    fn into_request_head(self) -> Option<RequestHead> {
+        let Message { method, scheme, authority, path, mut fields, .. } = self;
+        let method = Method::from_bytes(fields.at(method?)).ok()?;
+        let host = match authority.filter(|authority| !authority.is_empty()) {
+            Some(authority) => host::is_authority(fields.at(authority)).then_some(authority)?,
+            None => fields.span_of(Name::Host)?,
+        };
+        fields.remove(Name::Host);
+        let mut head = RequestHead::of(method, Version::HTTP_2, Some(host), fields);
+        if head.method == Method::CONNECT {
+            return (scheme.is_none() && path.is_none()).then_some(head);
+        }
+        head.is_https = match head.at(scheme?) {
+            b"http" => false,
+            b"https" => true,
+            other => Scheme::try_from(other).map(|_| false).ok()?,
+        };
+        // RFC 9113, 8.3.1.
+        let path = path.filter(|path| matches!(head.at(*path), [b'/', ..] | b"*"))?;
+        head.parse_target(path)?;
+        Some(head)
+    }
+
+    pub(super) fn into_response(self) -> Result<Responded, InvalidHead> {
         self.fits(!self.is_request())?;
-        let status = self.status.ok_or(InvalidHead::Malformed)?;
-        Ok(ResponseHead { status, fields: self.fields, length: self.length })
+        let status = self.status.and_then(|status| StatusCode::from_bytes(self.fields.at(status)).ok());
+        let mut head = ResponseHead::new(status.ok_or(InvalidHead::Malformed)?, self.fields);
+        head.version = Version::HTTP_2;
+        Ok(Responded { head, length: self.length })
     }
 
     pub(super) fn into_trailers(self) -> Result<HeaderMap, InvalidHead> {
         self.fits(!self.is_request() && self.status.is_none())?;
-        Ok(self.fields)
+        Ok(self.fields.to_map())
     }
 
     /// Filters them as HTTP/1 does, and pays for large ones as for a head.
@@ -192,19 +208,6 @@ impl Message {
     }
 }
 
-#[cold]
-fn trimmed(value: HeaderValue) -> HeaderValue {
-    let Ok(mut trimmed) = HeaderValue::from_bytes(value.as_bytes().trim_ascii()) else { return value };
-    trimmed.set_sensitive(value.is_sensitive());
-    trimmed
-}
-
-/// Each pseudo-header may appear once, before all regular headers.
-fn put<T>(place: &mut Option<T>, value: T, wrong: &mut bool, fields: &HeaderMap) {
-    *wrong |= place.is_some() || !fields.is_empty();
-    *place = Some(value);
-}
-
 /// Parses a number that has only digits.
 fn number(digits: &[u8]) -> Option<u64> {
     let add = |number: u64, digit: &u8| match digit {
@@ -217,73 +220,72 @@ fn number(digits: &[u8]) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::protocol::http2::hpack::{Decoder, Encoder};
+
+    type Line = (&'static str, &'static str);
 
     fn message(lines: &[Line]) -> Message {
-        let mut message = Message::new(10_000);
-        lines.iter().for_each(|line| message.take(line.clone(), 100));
+        let mut block = Vec::new();
+        lines.iter().for_each(|(name, value)| Encoder::new().line(&mut block, name.as_bytes(), value.as_bytes()));
+        // A line of two letters counts as 34 bytes.
+        let mut message = Message::new(3400);
+        Decoder::new().read(&block, &mut |line| message.take(line)).ok().unwrap();
         message
     }
 
-    fn field(name: &'static str, value: &'static str) -> Line {
-        Line::Field(HeaderName::from_static(name), HeaderValue::from_static(value))
-    }
-
     fn get() -> Vec<Line> {
-        let authority = Some(Authority::from_static("shop.example"));
-        let path = PathAndQuery::from_static("/a?b");
-        vec![
-            Line::Method(Method::GET),
-            Line::Scheme(Scheme::HTTP),
-            Line::Authority(authority),
-            Line::Path(path),
-            field("x", "y"),
-        ]
+        vec![(":method", "GET"), (":scheme", "http"), (":authority", "shop.example"), (":path", "/a?b"), ("x", "y")]
     }
 
     #[test]
     fn a_request_has_its_four_and_each_once_before_its_fields() {
-        let head = message(&get()).into_request().ok().unwrap();
-        assert_eq!((head.method, head.uri.to_string().as_str()), (Method::GET, "http://shop.example/a?b"));
-        assert_eq!((head.fields.len(), head.length), (1, None));
+        let Opened { head, length, .. } = message(&get()).into_request().ok().unwrap();
+        assert_eq!((head.method.as_str(), head.host(), head.target()), ("GET", "shop.example", "/a?b"));
+        assert_eq!((head.header("x"), length), (Some(&b"y"[..]), None));
         for left_out in [0, 1, 3] {
             let mut lines = get();
             let line = lines.remove(left_out);
             assert_eq!(message(&lines).into_request().err(), Some(InvalidHead::Malformed));
-            lines.push(line.clone());
+            lines.push(line);
             assert_eq!(message(&lines).into_request().err(), Some(InvalidHead::Malformed), "behind a field");
             let twice = [vec![line], get()].concat();
             assert_eq!(message(&twice).into_request().err(), Some(InvalidHead::Malformed));
         }
+        for (at, invalid) in [(0, ""), (0, "G T"), (2, "a b"), (3, "a"), (3, ""), (3, "/a b")] {
+            let mut lines = get();
+            lines[at].1 = invalid;
+            assert_eq!(message(&lines).into_request().err(), Some(InvalidHead::Malformed), "{lines:?}");
+        }
         let mut lines = get();
         lines.remove(2);
         assert_eq!(message(&lines).into_request().err(), Some(InvalidHead::Malformed), "no host");
-        lines.push(field("host", "shop.example"));
-        assert_eq!(message(&lines).into_request().ok().unwrap().uri.to_string(), "/a?b");
-        lines.insert(0, Line::Status(StatusCode::OK));
+        lines.push(("host", "shop.example"));
+        assert_eq!(message(&lines).into_request().ok().unwrap().head.host(), "shop.example");
+        lines.insert(0, (":status", "200"));
         assert_eq!(message(&lines).into_request().err(), Some(InvalidHead::Malformed));
     }
 
     #[test]
     fn lengths_agree_and_nothing_belongs_to_a_connection() {
         let with = |lines: &[Line]| message(&[&get(), lines].concat()).into_request();
-        assert_eq!(with(&[field("content-length", "5"), field("content-length", "5")]).ok().unwrap().length, Some(5));
+        assert_eq!(with(&[("content-length", "5"), ("content-length", "5")]).ok().unwrap().length, Some(5));
         for wrong in ["", "+5", "-5", "5, 5", "0x5", "18446744073709551616"] {
-            assert_eq!(with(&[field("content-length", wrong)]).err(), Some(InvalidHead::Malformed), "{wrong:?}");
+            assert_eq!(with(&[("content-length", wrong)]).err(), Some(InvalidHead::Malformed), "{wrong:?}");
         }
-        assert!(with(&[field("content-length", "5"), field("content-length", "6")]).is_err());
+        assert!(with(&[("content-length", "5"), ("content-length", "6")]).is_err());
         for name in ["connection", "keep-alive", "proxy-connection", "transfer-encoding", "upgrade"] {
-            assert!(with(&[field(name, "x")]).is_err(), "{name}");
+            assert!(with(&[(name, "x")]).is_err(), "{name}");
         }
-        assert!(with(&[field("te", "gzip")]).is_err() && with(&[field("te", "trailers")]).is_ok());
+        assert!(with(&[("te", "gzip")]).is_err() && with(&[("te", "trailers")]).is_ok());
     }
 
     #[test]
     fn an_oversized_head_is_distinguished_from_a_malformed_one() {
-        let lines: Vec<Line> = (0..101).map(|_| field("x", "y")).collect();
+        let lines: Vec<Line> = (0..101).map(|_| ("x", "y")).collect();
         assert_eq!(message(&lines).into_trailers().err(), Some(InvalidHead::TooLarge));
         assert_eq!(message(&lines[..100]).into_trailers().ok().unwrap().len(), 100);
         assert_eq!(message(&get()).into_trailers().err(), Some(InvalidHead::Malformed));
-        assert_eq!(message(&[field("x", "y")]).into_response().err(), Some(InvalidHead::Malformed));
-        assert_eq!(message(&[Line::Status(StatusCode::OK)]).into_response().ok().unwrap().status, 200);
+        assert_eq!(message(&[("x", "y")]).into_response().err(), Some(InvalidHead::Malformed));
+        assert_eq!(message(&[(":status", "200")]).into_response().ok().unwrap().head.status(), 200);
     }
 }

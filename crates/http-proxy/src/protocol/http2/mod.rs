@@ -4,7 +4,7 @@
 //! | --- | --- |
 //! | Wire format | `frame`, `hpack`, `reason` |
 //! | Heads | `message`, `heads` |
-//! | State machine | `connection`, `outbox`, `link` |
+//! | State machine | `connection`, `link` |
 //! | Socket I/O | `drive` |
 //! | Bodies | `incoming`, `pipe`, `buffers` |
 //! | Server | `server`, `streams` |
@@ -23,7 +23,6 @@ mod link;
 mod message;
 #[cfg(test)]
 mod oracle;
-mod outbox;
 mod pipe;
 mod reason;
 mod server;
@@ -34,9 +33,10 @@ pub(crate) use frame::{HEAD_BYTES as FRAME_HEAD_BYTES, begins_with_settings};
 pub(crate) use heads::for_server;
 pub use incoming::Incoming;
 pub(crate) use link::{Link, Receiving};
+pub(crate) use message::Responded;
 pub(crate) use pipe::{Pipe, Stopped};
+pub(crate) use reason::Unprocessed;
 pub use reason::{Error, Reason};
-pub(crate) use reason::{RefuseStream, Unprocessed};
 pub(crate) use server::{Limits, serve};
 
 /// The window of a request's stream that is read, as Knative announces it.

@@ -2,6 +2,8 @@
 
 use super::{Driver, Error, Incoming, Limits, Pipe, Receiving, serve};
 use crate::body::Body;
+use crate::message::request::RequestHead;
+use crate::message::response::Reply;
 use crate::net::socket::Socket;
 use crate::protocol::h1::Upgraded;
 use crate::server::downstream::Downstream;
@@ -100,16 +102,16 @@ async fn ours() -> (TcpStream, oneshot::Sender<()>) {
     let (stop, stopped) = oneshot::channel::<()>();
     tokio::spawn(async move {
         let caller = Downstream::anybody();
-        let begin = |request: Request<Incoming>| {
+        let begin = |head: RequestHead, body: Incoming| {
             let response = async move {
-                assert_eq!(request.version(), Version::HTTP_2);
-                let (head, body) = request.into_parts();
+                let head = http::request::Parts::from(&head);
+                assert_eq!(head.version, Version::HTTP_2);
                 let mut response = Response::new(Body::incoming(crate::body::incoming::Incoming::Http2(body)));
                 *response.headers_mut() = head.headers;
                 let path = HeaderValue::from_str(&head.uri.to_string()).unwrap();
                 response.headers_mut().insert("x-path", path);
                 response.headers_mut().insert("x-method", HeaderValue::from_str(head.method.as_str()).unwrap());
-                response
+                Reply::from(response)
             };
             (response, caller.begin())
         };
@@ -196,7 +198,7 @@ async fn theirs(socket: TcpStream, window: u32, table: u32) {
 }
 
 async fn head(receiving: &mut Receiving) -> Result<HeaderMap, Error> {
-    Ok(poll_fn(|cx| receiving.poll_response(cx)).await?.fields)
+    Ok(poll_fn(|cx| receiving.poll_response(cx)).await?.head.to_map())
 }
 
 /// A message's body. Only HTTP/2 can deliver trailers, so such bodies pass through our server above.
@@ -224,7 +226,7 @@ async fn an_h2_server_echoes_our_clients_requests() {
                 *request.uri_mut() = uri.parse().unwrap();
                 *request.method_mut() = Method::POST;
                 *request.headers_mut() = message.fields.clone();
-                let parts = request.into_parts().0;
+                let parts = RequestHead::from(&request.into_parts().0);
                 let has_body = !message.body.is_empty();
                 let (mut receiving, sending) = poll_fn(|cx| link.poll_open(cx, &parts, has_body)).await.unwrap();
                 if leaves {
@@ -248,7 +250,7 @@ async fn an_h2_server_echoes_our_clients_requests() {
         tokio::time::timeout(PATIENCE, calls.join_all()).await.expect("all are answered");
         driving.abort();
         assert!(driving.await.unwrap_err().is_cancelled());
-        let parts = Request::new(()).into_parts().0;
+        let parts = RequestHead::new(Method::GET, "/");
         let opened = poll_fn(|cx| link.poll_open(cx, &parts, false)).await;
         assert_eq!(opened.err(), Some(Error::Closed));
     }

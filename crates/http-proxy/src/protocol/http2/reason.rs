@@ -99,7 +99,3 @@ pub(crate) enum Unprocessed {
     /// The server refused the stream, or the whole connection.
     Refused,
 }
-
-/// A response extension: an HTTP/2 client gets REFUSED_STREAM instead.
-#[derive(Clone, Copy)]
-pub(crate) struct RefuseStream;

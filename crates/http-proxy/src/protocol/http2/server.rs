@@ -4,6 +4,8 @@ use super::drive::{DriveError, Driver};
 use super::streams::Streams;
 use super::{Incoming, connection};
 use crate::body::Body;
+use crate::message::request::RequestHead;
+use crate::message::response::Reply;
 use crate::net::unacked;
 use crate::protocol::h1::Upgraded;
 use crate::protocol::h1::limits::LINGER_TIME_MAX;
@@ -12,7 +14,6 @@ use crate::scheduling::wheel::Sleep;
 use crate::server::blocked_write::BlockedWrite;
 use crate::server::close::{self, Input};
 use crate::server::downstream::{Busy, Downstream};
-use http::{Request, Response};
 use std::future::{Future, poll_fn};
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
@@ -26,7 +27,7 @@ pub(crate) struct Limits {
     pub(crate) head_bytes_max: usize,
     /// Time from a head's first frame to its last.
     pub(crate) head_timeout: Duration,
-    /// See [`crate::server::serve::HttpService::is_strict`].
+    /// See [`crate::server::serve::PortService::is_strict`].
     pub(crate) strict: bool,
 }
 
@@ -43,8 +44,8 @@ pub(crate) async fn serve<A, F>(
     begin: A,
 ) -> Result<(), DriveError>
 where
-    A: Fn(Request<Incoming>) -> (F, Busy),
-    F: Future<Output = Response<Body>> + 'static,
+    A: Fn(RequestHead, Incoming) -> (F, Busy),
+    F: Future<Output = Reply<Body>> + 'static,
 {
     let (socket, early) = socket.into_socket();
     let Limits { streams_max, head_bytes_max, head_timeout, strict } = limits;
@@ -130,7 +131,7 @@ impl Timers {
             // Reading may be paused, so a head cannot be expected to arrive.
             self.head = None;
             let socket = driver.socket();
-            let progress = &mut || Some(driver.link().lock().bytes_written << 32 | unacked::bytes(socket.tcp()));
+            let progress = &mut || Some(driver.link().lock().outbox.sent << 32 | unacked::bytes(socket.tcp()));
             ready!(self.write.poll_stalled(Some(client), progress, cx));
             socket.reset_on_close();
             return Poll::Ready(());

@@ -5,11 +5,13 @@
 
 use super::drive::{DriveError, Driver};
 use super::link::{Receiving, Sending};
-use super::message::RequestHead;
-use super::{Incoming, Pipe, Reason, RefuseStream, heads};
+use super::message::Opened;
+use super::{Incoming, Pipe, Reason, heads};
 use crate::body::Body;
+use crate::message::request::RequestHead;
+use crate::message::response::Reply;
 use crate::server::downstream::Busy;
-use http::{Method, Request, Response, Version};
+use http::Method;
 use http_body::Body as _;
 use parking_lot::{Mutex, MutexGuard};
 use std::any::Any;
@@ -53,7 +55,7 @@ enum Stream<F> {
     Body(Box<Pipe>),
 }
 
-impl<F: Future<Output = Response<Body>> + 'static> Streams<F> {
+impl<F: Future<Output = Reply<Body>> + 'static> Streams<F> {
     pub(super) fn new() -> Streams<F> {
         Streams { places: Vec::new(), free: Vec::new(), ready_queue: Arc::default(), woken: Vec::new() }
     }
@@ -64,7 +66,7 @@ impl<F: Future<Output = Response<Body>> + 'static> Streams<F> {
         &mut self,
         cx: &mut Context<'_>,
         driver: &mut Driver,
-        begin: impl Fn(Request<Incoming>) -> (F, Busy),
+        begin: impl Fn(RequestHead, Incoming) -> (F, Busy),
     ) -> Poll<Result<(), DriveError>> {
         self.ready_queue.begin_turn(cx.waker());
         driver.begin(cx);
@@ -92,30 +94,19 @@ impl<F: Future<Output = Response<Body>> + 'static> Streams<F> {
 
     fn add(
         &mut self,
-        head: RequestHead,
+        Opened { head, expects_continue, length }: Opened,
         receiving: Option<Receiving>,
         respond: Sending,
-        begin: impl Fn(Request<Incoming>) -> (F, Busy),
+        begin: impl Fn(RequestHead, Incoming) -> (F, Busy),
     ) {
         let mut incoming = match head.method == Method::CONNECT {
             true => Incoming::shut(receiving),
-            false => Incoming::new(receiving, head.length),
+            false => Incoming::new(receiving, length),
         };
         incoming.interim = Some(respond.interim());
-        incoming.expects_continue = head.expects_continue;
-        let mut request = Request::new(incoming);
-        if let Some(target) = head.raw_path {
-            request.extensions_mut().insert(*target);
-        }
-        if let Some(charge) = head.charge {
-            request.extensions_mut().insert(charge);
-        }
+        incoming.expects_continue = expects_continue;
         let head_only = head.method == Method::HEAD;
-        *request.method_mut() = head.method;
-        *request.uri_mut() = head.uri;
-        *request.version_mut() = Version::HTTP_2;
-        *request.headers_mut() = head.fields;
-        let (handling, busy) = begin(request);
+        let (handling, busy) = begin(head, incoming);
         let stream = Stream::Handling { handler_box: box_handler(handling), busy: Some(busy), respond, head_only };
         let at = self.free.pop().unwrap_or_else(|| {
             self.places.push(Place::new(&self.ready_queue, self.places.len()));
@@ -148,7 +139,7 @@ impl<F> Place<F> {
     }
 }
 
-impl<F: Future<Output = Response<Body>> + 'static> Stream<F> {
+impl<F: Future<Output = Reply<Body>> + 'static> Stream<F> {
     /// Ready when the stream is finished. The handler is recycled as soon as it responds.
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let (handler_box, respond) = match self {
@@ -194,18 +185,22 @@ fn leave<F: 'static>(mut handler_box: HandlerBox<F>) {
 }
 
 /// Sends the head of a response; its body is to follow, if there is one.
-fn send(mut respond: Sending, response: Response<Body>, busy: Option<Busy>, head_only: bool) -> Option<Pipe> {
-    let (mut parts, body) = response.into_parts();
-    if parts.extensions.get::<RefuseStream>().is_some() {
+fn send(
+    mut respond: Sending,
+    Reply { mut head, body }: Reply<Body>,
+    busy: Option<Busy>,
+    head_only: bool,
+) -> Option<Pipe> {
+    if head.refuses_stream {
         respond.send_reset(Reason::REFUSED_STREAM);
         return None;
     }
     let body = body.keeping(busy);
-    heads::for_client(&mut parts.headers, &body);
+    heads::for_client(&mut head, &body);
     // An upstream's response to HEAD is empty already.
     let body = if head_only && body.is_in_memory() { body.emptied() } else { body };
     let ended = body.is_end_stream();
-    match respond.send_response(parts.status, &parts.headers, ended) {
+    match respond.send_response(head.status(), &head, ended) {
         Ok(()) => (!ended).then(|| Pipe::new(respond, body)),
         Err(error) => {
             tracing::debug!(%error, "a response could not be sent");
@@ -315,11 +310,13 @@ impl Wake for StreamWaker {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::message::request::RequestHead;
     use crate::net::socket::Socket;
     use crate::protocol::h1::Upgraded;
     use crate::protocol::http2::{Limits, serve};
     use crate::server::downstream::Downstream;
     use bytes::Bytes;
+    use http::{Request, Response};
     use std::sync::atomic::AtomicUsize;
     use tokio::net::{TcpListener, TcpStream};
     use tokio::sync::Notify;
@@ -370,16 +367,16 @@ mod tests {
         let socket = Upgraded::new(Socket::Plain(listener.accept().await.unwrap().0), Bytes::new());
         tokio::spawn(async move {
             let caller = Downstream::anybody();
-            let begin = |request: Request<Incoming>| {
+            let begin = |head: RequestHead, _: Incoming| {
                 inside.fetch_add(1, Ordering::SeqCst);
                 let here = Inside(inside.clone());
                 let go = go.clone();
                 let handling = async move {
                     let _here = here;
-                    if request.uri().path() == "/wait" {
+                    if head.target() == "/wait" {
                         go.notified().await;
                     }
-                    Response::new(Body::full(Bytes::from_static(b"hello")))
+                    Reply::from(Response::new(Body::full(Bytes::from_static(b"hello"))))
                 };
                 (handling, caller.begin())
             };

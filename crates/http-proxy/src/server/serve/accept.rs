@@ -2,7 +2,7 @@
 
 use super::connection::{Served, dispatch};
 use super::dismissal::Dismissals;
-use super::{HttpService, Port, Settings};
+use super::{Port, PortService, Settings};
 use crate::net::socket;
 use crate::net::syn_filter::{self, SynFilter};
 use crate::protocol::h1;
@@ -34,7 +34,7 @@ const BACKLOG_MAX: usize = 4096;
 /// How long handshakes in progress have to finish, which is one round trip.
 const HANDSHAKE_MAX: Duration = Duration::from_millis(500);
 
-pub(super) async fn run<S: HttpService>(
+pub(super) async fn run<S: PortService>(
     port: Port,
     workers: Workers,
     settings: Settings,
@@ -115,7 +115,7 @@ pub(super) async fn run<S: HttpService>(
 }
 
 /// Accepts connections until `end` completes. Returns whether one of them came from another machine.
-async fn accept_until<S: HttpService>(
+async fn accept_until<S: PortService>(
     mut end: Pin<&mut (dyn Future<Output = ()> + Send)>,
     listener: &AsyncFd<std::net::TcpListener>,
     workers: &Workers,
@@ -157,7 +157,7 @@ async fn accept_until<S: HttpService>(
     }
 }
 
-fn is_full<S: HttpService>(workers: &Workers, served: &Served<S>) -> bool {
+fn is_full<S: PortService>(workers: &Workers, served: &Served<S>) -> bool {
     workers.fds().room() == Room::Full || served.memory_room() == Room::Full
 }
 

@@ -4,7 +4,7 @@ use super::dismissal::Dismissals;
 use super::idle::{IdleTimer, UNUSED_MAX};
 use super::requests::{Part, Requests};
 use super::stage::Stage;
-use super::{HttpService, Settings};
+use super::{PortService, Settings};
 use crate::admission::memory;
 use crate::message::trust::Ranges;
 use crate::net::tls::Acceptor;
@@ -50,14 +50,14 @@ pub(super) struct Served<S> {
     pub(super) dismissals: Dismissals,
 }
 
-impl<S: HttpService> Served<S> {
+impl<S: PortService> Served<S> {
     pub(super) fn memory_room(&self) -> Room {
         if self.service.charges_connections() { memory::Connection::room() } else { Room::Free }
     }
 }
 
 /// Hands an accepted connection to a worker.
-pub(super) fn dispatch<S: HttpService>(socket: OwnedFd, peer: SocketAddr, workers: &Workers, served: &Arc<Served<S>>) {
+pub(super) fn dispatch<S: PortService>(socket: OwnedFd, peer: SocketAddr, workers: &Workers, served: &Arc<Served<S>>) {
     let worker = workers.least_busy();
     let stream = std::net::TcpStream::from(socket);
     if !served.inherits_nodelay {
@@ -80,7 +80,7 @@ pub(super) fn dispatch<S: HttpService>(socket: OwnedFd, peer: SocketAddr, worker
 }
 
 /// Reads the PROXY protocol header, then serves the connection as its client's.
-async fn proxied_connection<S: HttpService>(
+async fn proxied_connection<S: PortService>(
     stream: std::net::TcpStream,
     mut downstream: Downstream,
     port: Arc<Served<S>>,
@@ -123,7 +123,7 @@ async fn unused<S>(port: &Served<S>) {
 }
 
 /// Serves one connection. Not `async fn`, which would store its arguments twice.
-fn connection<S: HttpService>(
+fn connection<S: PortService>(
     stream: std::net::TcpStream,
     downstream: Arc<Downstream>,
     port: Arc<Served<S>>,
@@ -172,7 +172,7 @@ struct Ending<'c> {
 
 impl<'c> Ending<'c> {
     /// Ready when the connection must be dropped.
-    fn poll_stages<S: HttpService>(&mut self, requests: &Requests<'c, S>, cx: &mut Context<'_>) -> Poll<()> {
+    fn poll_stages<S: PortService>(&mut self, requests: &Requests<'c, S>, cx: &mut Context<'_>) -> Poll<()> {
         let Requests { port, downstream, .. } = *requests;
         let awaits_drain = self.registration.waits(cx.waker());
         let dismissals = port.dismissals.count();

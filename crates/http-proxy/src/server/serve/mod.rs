@@ -11,13 +11,13 @@ pub(super) mod stage;
 
 pub use port::Port;
 
-use crate::body::Body;
 use crate::body::incoming::Incoming;
-use crate::protocol::h1::{self, Answered, FastRequest, Rules};
+use crate::message::request::RequestHead;
+use crate::protocol::h1;
 use crate::server::client_timeouts::ClientTimeouts;
 use crate::server::downstream::Downstream;
+use crate::server::handled::Handled;
 use crate::server::worker::Workers;
-use http::{Request, Response};
 use runtime::shutdown::Shutdown;
 use std::future::Future;
 use std::sync::Arc;
@@ -44,14 +44,14 @@ impl Default for Settings {
     }
 }
 
-/// Handles requests.
-pub trait HttpService: Clone + Send + Sync + 'static {
-    /// Handles a request on the general path.
-    fn general(
+/// Handles the requests of a port.
+pub trait PortService: Send + Sync + 'static {
+    fn handle(
         &self,
-        downstream: Arc<Downstream>,
-        request: Request<Incoming>,
-    ) -> impl Future<Output = Response<Body>> + Send + 'static + use<Self>;
+        downstream: &Arc<Downstream>,
+        head: RequestHead,
+        body: Incoming,
+    ) -> impl Future<Output = Handled> + Send + 'static + use<Self>;
 
     /// True to respond 400 to an HTTP/2 request with a connection-specific
     /// header, as Knative does. Otherwise its stream is reset.
@@ -59,57 +59,24 @@ pub trait HttpService: Clone + Send + Sync + 'static {
         false
     }
 
-    #[doc(hidden)]
     fn client_timeouts(&self) -> ClientTimeouts {
         ClientTimeouts::OFF
     }
 
     /// True if its connections draw on the process's memory limit. A sidecar's do not, because
     /// inside `zeroscale` they carry requests that have been admitted already.
-    #[doc(hidden)]
     fn charges_connections(&self) -> bool {
         false
     }
 
     /// Called when a client sends a TLS handshake where a request should begin.
-    #[doc(hidden)]
     fn note_tls_handshake(&self) {}
-
-    /// How to rewrite this connection's fast requests; `None` disables the fast path.
-    fn rules(&self, downstream: &Downstream) -> Option<Rules> {
-        let _ = downstream;
-        None
-    }
-
-    /// Handles a fast request. `None` closes the connection.
-    fn fast(
-        &self,
-        downstream: &Arc<Downstream>,
-        request: FastRequest,
-    ) -> impl Future<Output = Option<Answered<Body>>> + Send {
-        let _ = (downstream, request);
-        std::future::ready(None)
-    }
-}
-
-impl<H, F> HttpService for H
-where
-    H: Fn(Arc<Downstream>, Request<Incoming>) -> F + Clone + Send + Sync + 'static,
-    F: Future<Output = Response<Body>> + Send + 'static,
-{
-    fn general(
-        &self,
-        downstream: Arc<Downstream>,
-        request: Request<Incoming>,
-    ) -> impl Future<Output = Response<Body>> + Send + 'static + use<H, F> {
-        self(downstream, request)
-    }
 }
 
 /// Accepts connections until `shutdown` drains, then closes the listener and returns. Open
 /// connections are tracked by `shutdown`: they finish their requests, and are dropped when it
 /// stops.
-pub async fn serve_port<S: HttpService>(
+pub async fn serve_requests<S: PortService>(
     port: impl Into<Port>,
     workers: Workers,
     settings: Settings,

@@ -1,21 +1,21 @@
 //! The requests of one connection: its TLS handshake, HTTP/1, the wait of a queued request, and HTTP/2.
 
-use super::HttpService;
+use super::PortService;
 use super::connection::Served;
 use super::stage::Stage;
 use crate::admission::memory;
 use crate::body::Body;
 use crate::body::incoming::Incoming;
+use crate::message::request::RequestHead;
 use crate::net::socket::{self, Socket};
 use crate::net::tls::Acceptor;
 use crate::protocol::h1::limits::UNFINISHED_TIME_MAX;
-use crate::protocol::h1::{
-    self, Answered, ConnectionOptions, DisconnectHint, End, FastRequest, Guess, Held, Resumed, Upgraded,
-};
+use crate::protocol::h1::{self, ConnectionOptions, DisconnectHint, End, Guess, Parked, Spliced, Upgraded};
 use crate::protocol::http2;
 use crate::server::blocked_write::{BlockedWrite, Progress};
 use crate::server::downstream::{Busy, Downstream};
-use http::{Request, Response};
+use crate::server::handled::{Handled, HeldRequest};
+use futures_util::FutureExt;
 use runtime::net::fds::Room;
 use std::future::{Future, poll_fn};
 use std::io;
@@ -31,16 +31,18 @@ const SURPLUS_LINGER: Duration = Duration::from_secs(2);
 /// A phase of a connection. Each is boxed, so a queued request keeps only the state for waiting.
 pub(super) type Part<'c> = Pin<Box<dyn Future<Output = Next> + Send + 'c>>;
 
+type Held = Box<dyn HeldRequest>;
+
 /// The next phase.
 pub(super) enum Next {
     None,
     Http2(Upgraded),
-    Held(Held<Body>),
-    Resumed(Resumed<Body>),
+    Held(Parked<Held>),
+    Resumed(Parked<Held>),
 }
 
-impl From<End<Body>> for Next {
-    fn from(end: End<Body>) -> Next {
+impl From<End<Held>> for Next {
+    fn from(end: End<Held>) -> Next {
         match end {
             End::Closed | End::Upgraded => Next::None,
             End::Http2(socket) => Next::Http2(socket),
@@ -99,15 +101,7 @@ impl<S> Requests<'_, S> {
     }
 }
 
-impl<S: HttpService> Requests<'_, S> {
-    fn respond(
-        &self,
-        request: Request<Incoming>,
-    ) -> Answering<impl Future<Output = Response<Body>> + Send + 'static + use<S>> {
-        let handling = Box::pin(self.port.service.general(self.downstream.clone(), request));
-        Answering { handling, busy: Some(self.downstream.begin()) }
-    }
-
+impl<S: PortService> Requests<'_, S> {
     pub(super) fn part<'c>(&'c self, next: Next) -> Option<Part<'c>> {
         Some(match next {
             Next::None => return None,
@@ -138,10 +132,8 @@ impl<S: HttpService> Requests<'_, S> {
     }
 
     /// Responds to a queued request, then serves the rest.
-    async fn resumed(&self, (held, responding): Resumed<Body>) -> Next {
-        let busy = self.downstream.begin();
-        let responding = Box::pin(async move { Some(keeping(responding.await?, busy)) });
-        h1::resume_connection((held, responding), self.conditions(), self.drain(), self).await.into()
+    async fn resumed(&self, parked: Parked<Held>) -> Next {
+        h1::resume_connection(parked, HeldRequest::resume, self.conditions(), self.drain(), self).await.into()
     }
 
     fn conditions(&self) -> ConnectionOptions<'_, impl Fn(DisconnectHint) -> Guess> {
@@ -149,8 +141,6 @@ impl<S: HttpService> Requests<'_, S> {
             settings: &self.port.http1,
             wheel: self.downstream.worker.wheel(),
             gone: |hint| self.downstream.guess(hint),
-            // Where descriptors are scarce each request is refused, on the general path.
-            fast_path: if self.downstream.fds_scarce { None } else { self.port.service.rules(self.downstream) },
             idle_seconds: self.port.idle_seconds,
         }
     }
@@ -173,13 +163,13 @@ impl<S: HttpService> Requests<'_, S> {
             head_timeout: settings.head_timeout,
             strict: self.port.service.is_strict(),
         };
-        let begin = |request: Request<http2::Incoming>| {
-            let handling = self.port.service.general(self.downstream.clone(), request.map(Incoming::Http2));
+        let begin = |head, body| {
+            let handling = self.port.service.handle(self.downstream, head, Incoming::Http2(body));
             if self.downstream.fds_scarce {
                 // HTTP/2 has no `Connection: close`, and every later request would be refused too.
                 self.downstream.retire();
             }
-            (handling, self.downstream.begin())
+            (handling.then(Handled::into_reply), self.downstream.begin())
         };
         // Some clients fail their open requests at a GOAWAY. While the port is open, they would reconnect and fail again.
         let is_leaving = || self.downstream.stage.has_reached(Stage::Retired);
@@ -199,7 +189,7 @@ fn once(holds: impl Fn() -> bool + Unpin) -> impl Future<Output = ()> + Unpin {
 struct Queued<'c> {
     downstream: &'c Downstream,
     /// `None` after completion.
-    held: Option<Held<Body>>,
+    held: Option<Parked<Held>>,
     _busy: Busy,
 }
 
@@ -208,22 +198,32 @@ impl Future for Queued<'_> {
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Next> {
         let Queued { downstream, held, .. } = &mut *self;
-        let gone = |hint| downstream.guess(hint);
-        let polled = held.as_mut().map(|held| held.poll_turn(downstream.worker.wheel(), &gone, cx));
-        polled.unwrap_or(Poll::Ready(None)).map(|responding| match held.take().zip(responding) {
-            Some(resumed) => Next::Resumed(resumed),
-            None => Next::None,
-        })
+        let Some(parked) = held else { return Poll::Ready(Next::None) };
+        if parked.request.poll_turn(cx).is_ready() {
+            return Poll::Ready(held.take().map_or(Next::None, Next::Resumed));
+        }
+        parked.poll_gone(downstream.worker.wheel(), &|hint| downstream.guess(hint), cx).map(|()| Next::None)
     }
 }
 
-impl<S: HttpService> h1::RequestHandler<Body> for &Requests<'_, S> {
-    fn drain_linger(&self) -> Option<Duration> {
-        Requests::linger(self)
+impl<S: PortService> h1::Handler for &Requests<'_, S> {
+    type Body = Body;
+    type Held = Held;
+
+    #[inline]
+    fn handle(&self, head: RequestHead, body: h1::Incoming) -> impl Future<Output = Handled> {
+        self.port.service.handle(self.downstream, head, Incoming::Http1(body))
     }
 
-    fn general(&self, request: Request<h1::Incoming>) -> impl Future<Output = Response<Body>> {
-        self.respond(request.map(Incoming::Http1))
+    /// Keeps the connection busy until the response ends. A queued request has its own guard.
+    #[inline]
+    fn begin(&self) -> impl FnOnce(Body) -> Body {
+        let busy = self.downstream.begin();
+        |body| body.keeping(Some(busy))
+    }
+
+    fn linger(&self) -> Option<Duration> {
+        Requests::linger(self)
     }
 
     fn note_tls_handshake(&self) {
@@ -239,36 +239,7 @@ impl<S: HttpService> h1::RequestHandler<Body> for &Requests<'_, S> {
         body.poll_blocked(write, progress, cx)
     }
 
-    async fn fast(&self, request: FastRequest) -> Option<Answered<Body>> {
-        let busy = self.downstream.begin();
-        Some(keeping(self.port.service.fast(self.downstream, request).await?, busy))
-    }
-}
-
-/// Keeps the connection busy until the response ends. A queued request has its own guard.
-fn keeping(response: Answered<Body>, busy: Busy) -> Answered<Body> {
-    match response {
-        Answered::Relay(mut relay) => {
-            relay.keep(busy);
-            Answered::Relay(relay)
-        }
-        Answered::Whole(response) => Answered::Whole(Box::new(response.map(|body| body.keeping(Some(busy))))),
-        Answered::Held(turn) => Answered::Held(turn),
-    }
-}
-
-/// A running handler. An `async` wrapper would store its large future twice.
-struct Answering<F> {
-    handling: Pin<Box<F>>,
-    busy: Option<Busy>,
-}
-
-impl<F: Future<Output = Response<Body>>> Future for Answering<F> {
-    type Output = Response<Body>;
-
-    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Response<Body>> {
-        let response = std::task::ready!(self.handling.as_mut().poll(cx));
-        let busy = self.busy.take();
-        Poll::Ready(response.map(|body| body.keeping(busy)))
+    fn splice(body: &mut Body, bytes_max: u64) -> Option<Spliced> {
+        body.splice(bytes_max)
     }
 }

@@ -2,7 +2,7 @@
 
 use http::header::{CONTENT_LENGTH, HOST, HeaderMap};
 use http::{Method, Version, request};
-use http_proxy::message::target::AsItCame;
+use http_proxy::message::convert::AsItCame;
 use std::fmt;
 
 /// A connection from its beginning to its end.
@@ -10,8 +10,6 @@ use std::fmt;
 pub(super) struct Heard {
     /// What the handler got, in its order.
     pub(super) steps: Vec<Step>,
-    /// What an app would get, where the sidecar's rules are applied.
-    pub(super) at_app: Vec<Step>,
     /// The answer behind theirs, which no handler gave: its status, and its body.
     pub(super) refusal: Option<String>,
 }
@@ -40,16 +38,16 @@ pub(super) struct Served {
 }
 
 impl Heard {
-    /// How two ways of one server differ, in what the app gets and in what the
+    /// How two ways of one server differ, in what the handler gets and in what the
     /// client is told.
     pub(super) fn other_way(&self, other: &Heard) -> Option<&'static str> {
         if self.refusal != other.refusal {
             return Some("the refusals differ");
         }
-        if self.at_app.len() != other.at_app.len() {
+        if self.steps.len() != other.steps.len() {
             return Some("the numbers of requests differ");
         }
-        self.at_app.iter().zip(&other.at_app).find_map(|pair| match pair {
+        self.steps.iter().zip(&other.steps).find_map(|pair| match pair {
             (Step::Served(one), Step::Served(other)) => one.differs_from(other),
             (Step::Broken, Step::Broken) => None,
             _ => Some("the body of one breaks off"),
@@ -178,7 +176,7 @@ fn sorted(fields: &HeaderMap) -> Vec<(String, Vec<u8>)> {
 
 impl fmt::Display for Heard {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for step in self.at_app.iter().chain(&self.steps) {
+        for step in &self.steps {
             match step {
                 Step::Served(served) => write!(f, "[{served}] ")?,
                 Step::Broken => write!(f, "[a body that breaks off] ")?,

@@ -1,6 +1,6 @@
 //! Differential fuzzing of our HTTP/1 server against hyper's. Both must parse the same method, target,
-//! headers, body, trailers and request boundary, except as listed in `known`. Our fast and general paths must
-//! always agree.
+//! headers, body, trailers and request boundary, except as listed in `known`. A body that arrives with its head must
+//! be the same whether we take it at once or stream it.
 //!
 //! | job | module |
 //! | --- | --- |
@@ -22,8 +22,8 @@ use std::collections::BTreeMap;
 pub struct Tally {
     /// Requests that both served, and that looked the same.
     pub same: u64,
-    /// Requests that went the short way, and gave the app the same.
-    pub plain: u64,
+    /// Bodies that were the same when taken at once.
+    pub arrived: u64,
     /// Inputs with a request that neither served.
     pub refused: u64,
     /// Connections on which both served more than one.
@@ -100,9 +100,9 @@ impl Fault {
 fn compared(input: &[u8]) -> Result<Outcome, Fault> {
     let all = sides::all(input).map_err(|hangs| Fault { kind: hangs.clone(), told: hangs })?;
     let (ours, theirs) = (all.ours, all.hypers);
-    if let Some(what) = ours.other_way(&all.short) {
-        let told = format!("{what}\n  whole: {ours}\n  short: {}", all.short);
-        return Err(Fault { kind: format!("the short way: {what}"), told });
+    if let Some(what) = ours.other_way(&all.at_once) {
+        let told = format!("{what}\n  streamed: {ours}\n  at once:  {}", all.at_once);
+        return Err(Fault { kind: format!("with arrived bodies: {what}"), told });
     }
     let mut outcome = Outcome { served: Vec::new(), refused: None, known: None };
     let mut place = 0;
@@ -127,7 +127,7 @@ fn compared(input: &[u8]) -> Result<Outcome, Fault> {
     outcome.known = known;
     TALLY.with_borrow_mut(|tally| {
         tally.same += outcome.served.len() as u64;
-        tally.plain += all.fast_path;
+        tally.arrived += all.arrived;
         tally.reused += u64::from(outcome.served.len() > 1);
         tally.refused += u64::from(known.is_none() && outcome.refused.is_some());
         if let Some(known) = known {

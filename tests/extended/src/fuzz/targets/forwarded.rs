@@ -5,6 +5,7 @@ use super::super::Target;
 use super::super::words::{about, must, one, seen};
 use http::HeaderValue;
 use http::header::{FORWARDED, HeaderMap, HeaderName};
+use http_proxy::message::fields::Fields;
 use http_proxy::message::forwarded;
 use model::compat::Compat;
 use tests::support::draw::Draw;
@@ -66,13 +67,19 @@ fn fields(input: &[u8]) -> HeaderMap {
     fields
 }
 
+fn add(map: &mut HeaderMap, compat: Compat) {
+    let mut fields = Fields::from_map(map);
+    forwarded::add(&mut fields, compat, false);
+    *map = fields.to_map();
+}
+
 fn judge(input: &[u8]) -> Result<u64, String> {
     let given = fields(input);
-    forwarded::add(&mut given.clone(), Compat::Strict);
+    add(&mut given.clone(), Compat::Strict);
     let mut made = given.clone();
-    forwarded::add(&mut made, Compat::Better);
+    add(&mut made, Compat::Better);
     let mut twice = made.clone();
-    forwarded::add(&mut twice, Compat::Better);
+    add(&mut twice, Compat::Better);
     must(twice == made, || "a second time changes it".to_owned())?;
     let was_there = given.get(FORWARDED).is_some_and(|value| !value.is_empty());
     let (Some(line), false) = (made.get(FORWARDED), was_there) else {
@@ -101,7 +108,7 @@ fn judge(input: &[u8]) -> Result<u64, String> {
     if !named.is_empty() {
         again.insert("x-forwarded-for", HeaderValue::from_str(&named.join(", ")).map_err(|error| error.to_string())?);
     }
-    forwarded::add(&mut again, Compat::Better);
+    add(&mut again, Compat::Better);
     must(again.get(FORWARDED).is_some_and(|value| value.as_bytes() == line.as_bytes()), || {
         format!("{line} becomes {:?}", again.get(FORWARDED))
     })?;

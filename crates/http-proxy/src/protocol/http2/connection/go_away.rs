@@ -5,9 +5,9 @@
 //! the port closes: an earlier one would cost them again on each new connection.
 
 use super::super::frame::{self, kind};
-use super::super::outbox::Outbox;
 use super::super::reason::Reason;
 use super::WINDOW_BYTES_MAX;
+use crate::net::outbox::Outbox;
 
 /// The payloads of our PINGs before and after the first GOAWAY.
 const FIRST_PING: &[u8; 8] = b"stopping";

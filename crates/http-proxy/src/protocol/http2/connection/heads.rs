@@ -91,7 +91,7 @@ impl Connection {
     /// Handles a complete block. It is always decoded, to keep the HPACK table in step.
     fn head(&mut self, id: u32, end_stream: bool, block: &[u8]) -> Result<(), Reason> {
         let mut message = Message::new(self.limits.head_bytes_max);
-        let read = self.input.decoder.read(block, &mut |line, bytes| message.take(line, bytes));
+        let read = self.input.decoder.read(block, &mut |line| message.take(line));
         read.map_err(|_| Reason::COMPRESSION_ERROR)?;
         self.dispatch(id, end_stream, message)
     }
@@ -167,11 +167,11 @@ impl Connection {
         let start = out.len();
         out.extend_from_slice(&[0; frame::HEAD_BYTES]);
         encoder.begin(out);
-        lines.iter().for_each(|(name, value)| encoder.line(out, name, value.as_bytes()));
+        lines.iter().for_each(|(name, value)| encoder.line(out, name.as_bytes(), value.as_bytes()));
         if has_body {
-            encoder.line(out, "content-type", b"text/plain; charset=utf-8");
-            encoder.line(out, "x-content-type-options", b"nosniff");
-            encoder.line(out, "content-length", text.len().to_string().as_bytes());
+            encoder.line(out, b"content-type", b"text/plain; charset=utf-8");
+            encoder.line(out, b"x-content-type-options", b"nosniff");
+            encoder.line(out, b"content-length", text.len().to_string().as_bytes());
         }
         frame::close_headers(out, start, id, !has_body, self.peer.frame_bytes_max);
         if has_body {
@@ -189,21 +189,22 @@ impl Connection {
         if let Some(header) = message.connection_header() {
             tracing::warn!(header, "refusing a response with a header that HTTP/2 forbids");
         }
-        let head = match message.into_response() {
-            Ok(head) => head,
+        let response = match message.into_response() {
+            Ok(response) => response,
             Err(InvalidHead::TooLarge | InvalidHead::NoMemory) => {
                 return self.stream_error(key, Reason::HEAD_TOO_LARGE);
             }
             Err(InvalidHead::Malformed) => return self.stream_error(key, Reason::PROTOCOL_ERROR),
         };
-        if head.status.is_informational() {
-            if end_stream || head.status == StatusCode::SWITCHING_PROTOCOLS {
+        let status = response.head.status();
+        if status.is_informational() {
+            if end_stream || status == StatusCode::SWITCHING_PROTOCOLS {
                 return self.stream_error(key, Reason::PROTOCOL_ERROR);
             }
             let stream = self.stream(key);
             let queued = stream.interim.get_or_insert_default();
             if queued.len() < INTERIM_QUEUED_MAX {
-                queued.push(head);
+                queued.push(response);
             }
             let reader = stream.reader.take();
             self.wakes.extend(reader);
@@ -211,11 +212,11 @@ impl Connection {
         }
         let stream = self.stream(key);
         // These declare the length of a body that they omit.
-        let bare = stream.head_only || matches!(head.status, StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED);
-        stream.length = if bare { Some(0) } else { head.length };
+        let bare = stream.head_only || matches!(status, StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED);
+        stream.length = if bare { Some(0) } else { response.length };
         stream.responded = true;
         if !stream.discards {
-            stream.response = Some(Box::new(head));
+            stream.response = Some(response);
         }
         if end_stream {
             return self.end_of_message(key);

@@ -21,10 +21,10 @@ mod tests;
 
 use super::frame;
 use super::hpack::Encoder;
-use super::message::RequestHead;
-use super::outbox::Outbox;
+use super::message::Opened;
 use super::reason::{Error, Reason};
 use super::{RESPONSE_WINDOW_BYTES_MIN, UNREAD_WINDOW_BYTES};
+use crate::net::outbox::Outbox;
 use driver_waker::DriverWaker;
 use floods::FloodLimits;
 use flow::FlowControl;
@@ -83,8 +83,6 @@ pub(super) struct Connection {
     input: Input,
     encoder: Encoder,
     pub(super) outbox: Outbox,
-    /// A counter by which timers see progress.
-    pub(super) bytes_written: u64,
     /// The socket does not take the outbox.
     pub(super) write_blocked: bool,
     streams: Streams,
@@ -108,7 +106,6 @@ impl Connection {
             input: Input::new(side),
             encoder: Encoder::new(),
             outbox: Outbox::default(),
-            bytes_written: 0,
             write_blocked: false,
             streams: Streams::new(),
             peer: PeerSettings::new(limits),
@@ -150,7 +147,6 @@ impl Connection {
     /// Removes written bytes from the outbox.
     pub(super) fn written(&mut self, count: usize) {
         self.outbox.written(count);
-        self.bytes_written += count as u64;
         self.floods.outbox_shrank_to(self.outbox.len());
         if !self.streams.openers.is_empty() && self.outbox.len() <= OUTBOX_STOP_BYTES {
             self.wakes.extend(self.streams.openers.drain(..));
@@ -170,7 +166,7 @@ impl Connection {
 
     /// Takes the next request. Its stream has a sending handle, and a receiving one if there is a
     /// body.
-    pub(super) fn accept(&mut self) -> Option<(Key, RequestHead, bool)> {
+    pub(super) fn accept(&mut self) -> Option<(Key, Opened, bool)> {
         let (key, head) = self.streams.accept()?;
         let stream = &mut self.streams.slots[key as usize];
         let has_body = !stream.got_end || stream.has_unread();
@@ -199,7 +195,7 @@ impl Connection {
                 _ => Error::Closed,
             });
         }
-        self.outbox = Outbox::default();
+        self.outbox.clear();
     }
 
     fn connection_error(&mut self, reason: Reason) {

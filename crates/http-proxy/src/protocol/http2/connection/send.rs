@@ -2,14 +2,17 @@
 
 use super::super::frame::{self, HEAD_BYTES, Head, flag, kind};
 use super::super::hpack::{Encoder, LINE_BYTES};
-use super::super::message::ResponseHead;
+use super::super::message::Responded;
 use super::super::reason::{Error, Reason, Unprocessed};
 use super::stream::Stream;
 use super::{Connection, Key, OUTBOX_BYTES_MAX, OUTBOX_STOP_BYTES, Side};
 use crate::admission::memory;
-use crate::message::target;
+use crate::message::fields::{Field, Fields};
+use crate::message::host;
+use crate::message::name::Name;
+use crate::message::request::RequestHead;
 use bytes::Bytes;
-use http::{HeaderMap, Method, StatusCode, request};
+use http::{HeaderMap, Method, StatusCode};
 use std::task::{Context, Poll};
 
 const STREAM_MAX: u32 = u32::MAX >> 1;
@@ -20,7 +23,7 @@ impl Connection {
     pub(in crate::protocol::http2) fn poll_open(
         &mut self,
         cx: &Context<'_>,
-        head: &request::Parts,
+        head: &RequestHead,
         has_body: bool,
     ) -> Poll<Result<Key, Error>> {
         if let Some(error) = self.end {
@@ -46,7 +49,7 @@ impl Connection {
         self.sharing.senders += u32::from(has_body);
         self.write_block(id, !has_body, |encoder, out| {
             request(encoder, out, head);
-            fields(encoder, out, &head.headers);
+            fields(encoder, out, head);
         });
         self.open_window(key);
         Poll::Ready(Ok(key))
@@ -71,10 +74,10 @@ impl Connection {
     }
 
     /// The server's announced header list limit, if this head exceeds it.
-    pub(in crate::protocol::http2) fn exceeded_head_limit(&self, head: &request::Parts) -> Option<usize> {
+    pub(in crate::protocol::http2) fn exceeded_head_limit(&self, head: &RequestHead) -> Option<usize> {
         let limit = Some(self.peer.head_bytes_max).filter(|limit| *limit != usize::MAX)?;
-        let fields = head.headers.iter().map(|(name, value)| name.as_str().len() + value.len() + LINE_BYTES);
-        (fields.sum::<usize>() + target::on_the_wire(head).len() > limit).then_some(limit)
+        let fields = head.iter().map(|field| field.spelled.len() + field.value.len() + LINE_BYTES);
+        (fields.sum::<usize>() + head.wire_target().len() > limit).then_some(limit)
     }
 
     /// Whether the server guarantees that it did not process this stream
@@ -89,12 +92,12 @@ impl Connection {
     }
 
     /// Takes the 1xx responses that have arrived.
-    pub(in crate::protocol::http2) fn take_interim(&mut self, key: Key) -> Vec<ResponseHead> {
+    pub(in crate::protocol::http2) fn take_interim(&mut self, key: Key) -> Vec<Responded> {
         self.stream(key).interim.take().map_or_else(Vec::new, |queued| *queued)
     }
 
     /// Sends a 1xx response. False once the final response has begun.
-    pub(in crate::protocol::http2) fn send_interim(&mut self, id: u32, status: StatusCode, lines: &HeaderMap) -> bool {
+    pub(in crate::protocol::http2) fn send_interim(&mut self, id: u32, status: StatusCode, lines: &Fields) -> bool {
         let allowed = self.streams.key(id).is_some_and(|key| !self.stream(key).responded);
         if allowed {
             self.write_block(id, false, |encoder, out| {
@@ -119,7 +122,7 @@ impl Connection {
         &mut self,
         key: Key,
         cx: &Context<'_>,
-    ) -> Poll<Result<Box<ResponseHead>, Error>> {
+    ) -> Poll<Result<Responded, Error>> {
         let stream = self.stream(key);
         if let Some(head) = stream.response.take() {
             return Poll::Ready(Ok(head));
@@ -141,11 +144,16 @@ impl Connection {
         self.stream(key).is_read()
     }
 
+    /// True if the whole body has arrived, as one piece without trailers.
+    pub(in crate::protocol::http2) fn is_one_piece(&mut self, key: Key) -> bool {
+        self.stream(key).is_one_piece()
+    }
+
     pub(in crate::protocol::http2) fn send_response(
         &mut self,
         key: Key,
         status: StatusCode,
-        lines: &HeaderMap,
+        lines: &Fields,
         end: bool,
     ) -> Result<(), Error> {
         let id = self.sendable(key)?;
@@ -164,7 +172,13 @@ impl Connection {
         if lines.is_empty() {
             return self.send_data(key, Bytes::new(), true);
         }
-        self.write_block(id, true, |encoder, out| fields(encoder, out, lines));
+        self.write_block(id, true, |encoder, out| {
+            for (name, value) in lines {
+                let spelled = name.as_ref();
+                let is_sensitive = value.is_sensitive();
+                encoder.field(out, Field { name: Name::of(spelled), spelled, value: value.as_bytes(), is_sensitive });
+            }
+        });
         self.ended(key, true);
         Ok(())
     }
@@ -309,34 +323,32 @@ impl Connection {
     }
 }
 
-fn fields(encoder: &mut Encoder, out: &mut Vec<u8>, fields: &HeaderMap) {
-    for (name, value) in fields {
-        encoder.field(out, name.as_str(), value);
-    }
+fn fields(encoder: &mut Encoder, out: &mut Vec<u8>, fields: &Fields) {
+    fields.iter().for_each(|field| encoder.field(out, field));
 }
 
-fn request(encoder: &mut Encoder, out: &mut Vec<u8>, head: &request::Parts) {
-    let request::Parts { method, uri, .. } = head;
-    match *method {
+/// Writes the pseudo-headers.
+fn request(encoder: &mut Encoder, out: &mut Vec<u8>, head: &RequestHead) {
+    match head.method {
         Method::GET => encoder.known(out, 2),
         Method::POST => encoder.known(out, 3),
-        _ => encoder.line(out, ":method", method.as_str().as_bytes()),
+        _ => encoder.line(out, b":method", head.method.as_str().as_bytes()),
     }
-    if *method != Method::CONNECT {
-        match uri.scheme_str() {
-            Some("https") => encoder.known(out, 7),
-            Some(other) if other != "http" => encoder.line(out, ":scheme", other.as_bytes()),
-            _ => encoder.known(out, 6),
+    if head.method != Method::CONNECT {
+        encoder.known(out, if head.is_https { 7 } else { 6 });
+    }
+    let is_authority = host::is_authority(head.host_bytes());
+    if is_authority {
+        encoder.line(out, b":authority", head.host_bytes());
+    }
+    if head.method != Method::CONNECT {
+        match head.wire_target() {
+            b"/" => encoder.known(out, 4),
+            path => encoder.line(out, b":path", path),
         }
     }
-    if let Some(authority) = uri.authority() {
-        encoder.line(out, ":authority", authority.as_str().as_bytes());
-    }
-    if *method != Method::CONNECT {
-        match target::on_the_wire(head) {
-            b"/" | b"" => encoder.known(out, 4),
-            path => encoder.line(out, ":path", path),
-        }
+    if head.has_host() && !is_authority {
+        encoder.line(out, b"host", head.host_bytes());
     }
 }
 
@@ -349,6 +361,6 @@ fn encode_status(encoder: &mut Encoder, out: &mut Vec<u8>, status: StatusCode) {
         400 => encoder.known(out, 12),
         404 => encoder.known(out, 13),
         500 => encoder.known(out, 14),
-        _ => encoder.line(out, ":status", status.as_str().as_bytes()),
+        _ => encoder.line(out, b":status", status.as_str().as_bytes()),
     }
 }

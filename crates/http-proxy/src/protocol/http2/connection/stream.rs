@@ -1,7 +1,7 @@
 //! The state of one stream.
 
 use super::super::buffers::{self, POOLED_BYTES};
-use super::super::message::ResponseHead;
+use super::super::message::Responded;
 use super::super::reason::Error;
 use crate::admission::memory::{HeadCharge, Window};
 use bytes::Bytes;
@@ -37,10 +37,10 @@ pub(super) struct Stream {
     pub(super) unannounced: u32,
     /// The remainder of the declared content length.
     pub(super) length: Option<u64>,
-    pub(super) response: Option<Box<ResponseHead>>,
+    pub(super) response: Option<Responded>,
     /// 1xx responses that the reader has not taken yet.
     #[expect(clippy::box_collection, reason = "rare, and each stream would be 16 bytes larger")]
-    pub(super) interim: Option<Box<Vec<ResponseHead>>>,
+    pub(super) interim: Option<Box<Vec<Responded>>>,
     /// The first piece of unread data.
     first: Vec<u8>,
     #[expect(clippy::box_collection, reason = "few have any, and each stream would be 24 bytes larger")]
@@ -120,6 +120,10 @@ impl Stream {
 
     pub(super) fn has_unread(&self) -> bool {
         !self.first.is_empty() || self.trailers.is_some()
+    }
+
+    pub(super) fn is_one_piece(&self) -> bool {
+        self.got_end && !self.first.is_empty() && self.more.is_none() && self.trailers.is_none()
     }
 
     /// The message has ended, and all of it has been read.

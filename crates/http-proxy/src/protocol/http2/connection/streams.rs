@@ -1,6 +1,6 @@
 //! The table of a connection's streams, and the queues in which they wait.
 
-use super::super::message::RequestHead;
+use super::super::message::Opened;
 use super::Key;
 use super::stream::Stream;
 use crate::admission::memory::StreamSlots;
@@ -33,7 +33,7 @@ pub(super) struct Streams {
     /// A request has been accepted.
     pub(super) has_accepted: bool,
     /// Requests not yet accepted.
-    pub(super) unaccepted: VecDeque<(Key, RequestHead)>,
+    pub(super) unaccepted: VecDeque<(Key, Opened)>,
     /// Streams waiting for the connection window or the outbox.
     pub(super) blocked: VecDeque<Key>,
     /// Tasks waiting to open a stream.
@@ -98,7 +98,7 @@ impl Streams {
 
     /// Takes the oldest request that has not been accepted.
     #[inline]
-    pub(super) fn accept(&mut self) -> Option<(Key, RequestHead)> {
+    pub(super) fn accept(&mut self) -> Option<(Key, Opened)> {
         let next = self.unaccepted.pop_front()?;
         self.has_accepted = true;
         // Free the memory of a burst.

@@ -2,12 +2,14 @@
 
 use super::super::frame::{self, HEAD_BYTES, Head, PREFACE, flag, kind, setting};
 use super::super::fuzzing;
-use super::super::hpack::{Decoder, Encoder, Line};
+use super::super::hpack::{Decoder, Encoder};
 use super::super::reason::{Error, Reason};
 use super::super::{STREAM_ERRORS_MAX, WINDOW_BYTES};
 use super::{Connection, Key, Limits, OUTBOX_BYTES_MAX, OUTBOX_STOP_BYTES, Piece, Side, UNREAD_WINDOW_BYTES};
+use crate::message::fields::Fields;
+use crate::message::request::RequestHead;
 use bytes::Bytes;
-use http::{HeaderMap, Request, StatusCode, request};
+use http::{Request, StatusCode};
 use std::collections::HashMap;
 use std::task::{Context, Poll, Waker};
 
@@ -84,9 +86,11 @@ impl Peer {
         self.written().into_iter().map(code).collect()
     }
 
-    fn lines(&mut self, block: &[u8]) -> Vec<Line> {
+    fn lines(&mut self, block: &[u8]) -> Vec<String> {
         let mut lines = Vec::new();
-        self.decoder.read(block, &mut |line, _| lines.push(line)).unwrap();
+        self.decoder
+            .read(block, &mut |line| lines.push(String::from_utf8_lossy(line.text).trim_end().to_lowercase()))
+            .unwrap();
         lines
     }
 
@@ -98,7 +102,7 @@ impl Peer {
 fn block(lines: &[(&str, &str)]) -> Vec<u8> {
     let mut encoder = Encoder::new();
     let mut block = Vec::new();
-    lines.iter().for_each(|(name, value)| encoder.line(&mut block, name, value.as_bytes()));
+    lines.iter().for_each(|(name, value)| encoder.line(&mut block, name.as_bytes(), value.as_bytes()));
     block
 }
 
@@ -237,8 +241,7 @@ fn a_head_that_is_too_large_is_refused_and_one_without_an_end_ends_all() {
         let said = peer.written();
         assert_eq!((said[0].0.kind, said[0].0.flags, said[0].0.stream), (kind::HEADERS, END, stream));
         let lines = peer.lines(&said[0].1);
-        let reason = Line::Field(crate::message::headers::REASON, "malformed".parse().unwrap());
-        assert_eq!(lines, [Line::Status(StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE), reason]);
+        assert_eq!(lines, [":status: 431", "x-zeroscale-reason: malformed"]);
         assert_eq!(said.len(), if flags == END { 1 } else { 2 });
     }
     assert!(peer.ours.accept().is_none() && !peer.ours.is_over());
@@ -260,7 +263,7 @@ fn streams_beyond_the_limit_are_refused_until_one_ends() {
     }
     assert_eq!(peer.summary(), reset(21, Reason::REFUSED_STREAM));
     let first = peer.accept();
-    peer.ours.send_response(first, StatusCode::OK, &HeaderMap::new(), true).unwrap();
+    peer.ours.send_response(first, StatusCode::OK, &Fields::default(), true).unwrap();
     peer.ours.drop_handle(first, false);
     peer.send_head(23, END, GET);
     assert_eq!(peer.summary(), [(kind::HEADERS, 1, 0)]);
@@ -318,7 +321,7 @@ fn successful_streams_offset_stream_errors() {
         peer.send_head(ids.next().unwrap(), END, &GET[..2]);
         peer.send_head(ids.next().unwrap(), END, GET);
         let key = peer.accept();
-        peer.ours.send_response(key, StatusCode::OK, &HeaderMap::new(), true).unwrap();
+        peer.ours.send_response(key, StatusCode::OK, &Fields::default(), true).unwrap();
         peer.ours.drop_handle(key, false);
         assert!(peer.written().iter().all(|(head, _)| head.kind != kind::GOAWAY));
     }
@@ -442,13 +445,13 @@ fn an_unread_stream_does_not_starve_one_that_is_read() {
 #[test]
 fn unread_heads_are_bounded() {
     let mut peer = Peer::client();
-    let mut lines = HeaderMap::new();
+    let mut lines = Fields::default();
     let mut asked = 0;
     while peer.ours.may_read() {
         assert!(asked < 10_000, "{} bytes wait", peer.ours.outbox.len());
         peer.send_head(2 * asked + 1, END, GET);
         let key = peer.accept();
-        lines.insert("x-long", format!("{asked:01000}").parse().unwrap());
+        lines.set_header("x-long", format!("{asked:01000}").as_bytes());
         peer.ours.send_response(key, StatusCode::NO_CONTENT, &lines, true).unwrap();
         peer.ours.drop_handle(key, false);
         asked += 1;
@@ -459,10 +462,9 @@ fn unread_heads_are_bounded() {
     // Nor does a client open one more stream.
     let mut peer = Peer::server();
     let mut parts = parts("GET");
-    parts.headers = HeaderMap::new();
     for opened in 0.. {
         assert!(opened < 10_000, "{} bytes wait", peer.ours.outbox.len());
-        parts.headers.insert("x-long", format!("{opened:01000}").parse().unwrap());
+        parts.set_header("x-long", format!("{opened:01000}").as_bytes());
         match peer.ours.poll_open(&cx(), &parts, false) {
             Poll::Ready(key) => peer.ours.drop_handle(key.unwrap(), true),
             Poll::Pending => break,
@@ -487,7 +489,7 @@ fn nothing_is_sent_beyond_the_windows_and_all_of_it_in_the_end() {
         for number in 0..streams {
             peer.send_head(2 * number as u32 + 1, END, GET);
             let key = peer.accept();
-            peer.ours.send_response(key, StatusCode::OK, &HeaderMap::new(), false).unwrap();
+            peer.ours.send_response(key, StatusCode::OK, &Fields::default(), false).unwrap();
             let body: Vec<u8> = (0..draw.usize(0..100_000)).map(|_| draw.u8(..)).collect();
             peer.ours.send_data(key, Bytes::from(body.clone()), true).unwrap();
             bodies.push((body, Vec::new(), i64::from(window), false));
@@ -529,7 +531,7 @@ fn unread_output_does_not_pile_up() {
     peer.written();
     peer.send_head(1, END, GET);
     let key = peer.accept();
-    peer.ours.send_response(key, StatusCode::OK, &HeaderMap::new(), false).unwrap();
+    peer.ours.send_response(key, StatusCode::OK, &Fields::default(), false).unwrap();
     let mut pieces = 0;
     while peer.ours.poll_sent(key, &cx()).is_ready() {
         peer.ours.send_data(key, Bytes::from_static(&[0; 10_000]), false).unwrap();
@@ -542,8 +544,8 @@ fn unread_output_does_not_pile_up() {
     assert!(peer.ours.poll_sent(key, &cx()).is_ready());
 }
 
-fn parts(method: &str) -> request::Parts {
-    Request::builder().method(method).uri("http://a/b").body(()).unwrap().into_parts().0
+fn parts(method: &str) -> RequestHead {
+    RequestHead::from(&Request::builder().method(method).uri("http://a/b").body(()).unwrap().into_parts().0)
 }
 
 fn open(peer: &mut Peer, method: &str, has_body: bool) -> Key {
@@ -564,7 +566,7 @@ fn a_response_follows_its_1xx_responses_and_matches_its_length() {
     assert!(peer.ours.poll_response(key, &cx()).is_pending());
     peer.send_head(1, flag::END_HEADERS, &[(":status", "200"), ("content-length", "5")]);
     let Poll::Ready(Ok(head)) = peer.ours.poll_response(key, &cx()) else { panic!("an answer") };
-    assert_eq!((head.status.as_u16(), head.length), (200, Some(5)));
+    assert_eq!((head.head.status().as_u16(), head.length), (200, Some(5)));
     peer.send(kind::DATA, flag::END_STREAM, 1, b"hello");
     let whole = (Some(Ok(Piece::Data(Bytes::from_static(b"hello")))), true);
     assert_eq!(peer.ours.poll_piece(key, &cx()), Poll::Ready(whole));
@@ -601,7 +603,7 @@ fn an_abandoned_stream_is_reset_with_the_right_code() {
     let key = peer.accept();
     peer.ours.drop_handle(key, true);
     peer.send(kind::DATA, 0, 1, b"unread");
-    peer.ours.send_response(key, StatusCode::OK, &HeaderMap::new(), true).unwrap();
+    peer.ours.send_response(key, StatusCode::OK, &Fields::default(), true).unwrap();
     assert_eq!(peer.summary(), [(kind::HEADERS, 1, 0)]);
     peer.ours.drop_handle(key, false);
     assert_eq!(peer.summary(), reset(1, Reason::NO_ERROR));
@@ -651,7 +653,7 @@ fn an_end_that_was_announced_serves_what_had_begun() {
     peer.send(kind::RST_STREAM, 0, 3, &[0; 4]);
     assert!(peer.written().is_empty() && !peer.ours.is_over());
     let key = peer.accept();
-    peer.ours.send_response(key, StatusCode::OK, &HeaderMap::new(), true).unwrap();
+    peer.ours.send_response(key, StatusCode::OK, &Fields::default(), true).unwrap();
     peer.ours.drop_handle(key, false);
     assert_eq!(peer.summary(), [(kind::HEADERS, 1, 0)]);
     assert!(peer.ours.is_over() && peer.ours.end().is_none());
@@ -750,7 +752,7 @@ fn a_burst_of_cancels_retires_the_connection_and_its_other_streams_go_on() {
         let said = peer.summary();
         assert_eq!(said[..2], [(kind::PING, 0, 0), (kind::GOAWAY, 0, 0)], "{count}");
         assert!(said.iter().all(|(_, _, code)| *code == 0) && peer.ours.accept().is_none(), "{count}");
-        peer.ours.send_response(watch, StatusCode::OK, &HeaderMap::new(), true).unwrap();
+        peer.ours.send_response(watch, StatusCode::OK, &Fields::default(), true).unwrap();
     }
     // A request in the same read is served, even if it is the connection's first.
     let mut peer = Peer::client();

@@ -1,11 +1,9 @@
 //! The HPACK decoder.
 
-use super::fixed;
-use super::huffman;
-use super::known::{self, Lines};
-use super::line::{Line, Name};
-use super::{LINE_BYTES, TABLE_BYTES};
-use bytes::Bytes;
+use super::line::{Line, Role};
+use super::{TABLE_BYTES, fixed, huffman};
+use crate::message::{fields, spelling};
+use std::cell::Cell;
 use std::collections::VecDeque;
 
 /// Most continuation bytes of an integer, which covers any length that we accept.
@@ -15,8 +13,13 @@ pub(super) const INTEGER_BYTES_MAX: usize = 4;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Broken;
 
-/// The capacity that the string buffer keeps between heads.
+/// The capacity that [`LITERAL`] keeps between heads.
 const TEXT_BYTES_KEPT: usize = 16 << 10;
+
+thread_local! {
+    /// The buffer in which a literal line is decoded.
+    static LITERAL: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
+}
 
 /// Decodes the header blocks of one direction of a connection, in order.
 pub(crate) struct Decoder {
@@ -24,21 +27,9 @@ pub(crate) struct Decoder {
     table: VecDeque<Entry>,
     bytes: usize,
     bytes_max: usize,
-    /// A buffer for Huffman-decoded strings.
-    text: Vec<u8>,
 }
 
-struct Entry {
-    line: Line,
-    name_bytes: usize,
-    value_bytes: usize,
-}
-
-impl Entry {
-    fn bytes(&self) -> usize {
-        self.name_bytes + self.value_bytes + LINE_BYTES
-    }
-}
+pub(super) type Entry = Line<Box<[u8]>>;
 
 /// A literal field's indexing mode.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -52,14 +43,15 @@ enum Kind {
 
 impl Decoder {
     pub(crate) fn new() -> Decoder {
-        Decoder { table: VecDeque::new(), bytes: 0, bytes_max: TABLE_BYTES, text: Vec::new() }
+        Decoder { table: VecDeque::new(), bytes: 0, bytes_max: TABLE_BYTES }
     }
 
-    /// Decodes a whole block, passing each field and its list size to `take`. It stops early only on an error.
-    pub(crate) fn read(&mut self, block: &[u8], take: &mut impl FnMut(Line, usize)) -> Result<(), Broken> {
-        let read = known::with(|known| self.read_all(block, known, take));
-        if self.text.capacity() > TEXT_BYTES_KEPT {
-            self.text = Vec::new();
+    /// Decodes a whole block, passing each field to `take`. It stops early only on an error.
+    pub(crate) fn read(&mut self, block: &[u8], take: &mut impl FnMut(Line<&[u8]>)) -> Result<(), Broken> {
+        let mut text = LITERAL.try_with(Cell::take).unwrap_or_default();
+        let read = self.read_all(block, &mut text, take);
+        if text.capacity() <= TEXT_BYTES_KEPT {
+            let _ = LITERAL.try_with(|kept| kept.set(text));
         }
         read
     }
@@ -67,20 +59,14 @@ impl Decoder {
     fn read_all(
         &mut self,
         mut block: &[u8],
-        known: &mut Lines,
-        take: &mut impl FnMut(Line, usize),
+        text: &mut Vec<u8>,
+        take: &mut impl FnMut(Line<&[u8]>),
     ) -> Result<(), Broken> {
         let mut begun = false;
         while let Some(&first) = block.first() {
             if first & 0x80 != 0 {
-                let number = integer(&mut block, 7)?;
-                match fixed::line(number) {
-                    Some(known) => take(known.line.clone(), known.name_bytes + known.value_bytes + LINE_BYTES),
-                    None => {
-                        let entry = self.entry(number).ok_or(Broken)?;
-                        take(entry.line.clone(), entry.bytes());
-                    }
-                }
+                let entry = self.entry(integer(&mut block, 7)?)?;
+                take(entry.with(&entry.text));
             } else if first & 0xe0 == 0x20 {
                 // Only before the first line (RFC 7541, 4.2).
                 let bytes_max = integer(&mut block, 5)?;
@@ -96,13 +82,10 @@ impl Decoder {
                     0x10 => (Kind::Never, 4),
                     _ => (Kind::Once, 4),
                 };
-                let entry = self.literal(&mut block, kind, bits, known)?;
+                let line = self.literal(&mut block, kind, bits, text)?;
+                take(line);
                 if kind == Kind::Kept {
-                    take(entry.line.clone(), entry.bytes());
-                    self.add(entry);
-                } else {
-                    let bytes = entry.bytes();
-                    take(entry.line, bytes);
+                    self.add(line);
                 }
             }
             begun = true;
@@ -110,56 +93,51 @@ impl Decoder {
         Ok(())
     }
 
-    fn literal(&mut self, block: &mut &[u8], kind: Kind, bits: u32, known: &mut Lines) -> Result<Entry, Broken> {
-        let number = integer(block, bits)?;
-        let from = *block;
-        let name = if number == 0 { Some(skip_text(block)?) } else { None };
-        let value = skip_text(block)?;
-        let written = &from[..from.len() - block.len()];
-        // A dynamic table index changes its meaning, so it cannot be a cache key.
-        let lasting = number <= fixed::COUNT && kind != Kind::Never;
-        if lasting && let Some((line, name_bytes, value_bytes)) = known.find(number, written) {
-            return Ok(Entry { line: line.clone(), name_bytes, value_bytes });
-        }
-        let (name, name_bytes) = match name {
-            Some(text) => {
-                let text = text.decoded(&mut self.text)?;
-                (Name::parse(text), text.len())
+    fn literal<'t>(
+        &self,
+        block: &mut &[u8],
+        kind: Kind,
+        bits: u32,
+        text: &'t mut Vec<u8>,
+    ) -> Result<Line<&'t [u8]>, Broken> {
+        text.clear();
+        let role = match integer(block, bits)? {
+            0 => {
+                string(block, text)?;
+                let role = Role::of(text);
+                spelling::capitalize(text);
+                role
             }
-            None => match fixed::line(number) {
-                Some(known) => (known.name.clone(), known.name_bytes),
-                None => {
-                    let entry = self.entry(number).ok_or(Broken)?;
-                    (entry.line.name(), entry.name_bytes)
-                }
-            },
+            number => {
+                let entry = self.entry(number)?;
+                text.extend_from_slice(entry.name());
+                entry.role
+            }
         };
-        let value = value.decoded(&mut self.text)?;
-        let value_bytes = value.len();
-        let secret = kind == Kind::Never;
-        let mut line = Line::new(name, Bytes::copy_from_slice(value));
-        if let Line::Field(_, value) = &mut line
-            && secret
-        {
-            value.set_sensitive(true);
-        }
-        if lasting && !is_private(&line) {
-            known.keep(number, written, &line, name_bytes, value_bytes);
-        }
-        Ok(Entry { line, name_bytes, value_bytes })
+        let name_bytes = text.len();
+        text.extend_from_slice(b": ");
+        string(block, text)?;
+        let has_valid_value = fields::is_value(&text[name_bytes + 2..]);
+        text.extend_from_slice(b"\r\n");
+        Ok(Line { text, name_bytes: name_bytes as u32, role, has_valid_value, is_sensitive: kind == Kind::Never })
     }
 
-    /// Looks up the dynamic table, whose indices follow the static table's.
-    fn entry(&self, number: usize) -> Option<&Entry> {
-        self.table.get(number.checked_sub(fixed::COUNT + 1)?)
+    /// Looks up the static table, and the dynamic one, whose indices follow.
+    #[inline]
+    fn entry(&self, number: usize) -> Result<&Entry, Broken> {
+        let entry = match number.checked_sub(fixed::COUNT + 1) {
+            Some(age) => self.table.get(age),
+            None => fixed::line(number),
+        };
+        entry.ok_or(Broken)
     }
 
-    fn add(&mut self, entry: Entry) {
-        let bytes = entry.bytes();
+    fn add(&mut self, line: Line<&[u8]>) {
+        let bytes = line.bytes();
         self.shrink(bytes);
         if bytes <= self.bytes_max {
             self.bytes += bytes;
-            self.table.push_front(entry);
+            self.table.push_front(line.with(line.text.into()));
         }
     }
 
@@ -178,43 +156,20 @@ impl Decoder {
     }
 }
 
-/// True for credentials, which must stay out of the cache that connections share.
-fn is_private(line: &Line) -> bool {
-    use http::header::{AUTHORIZATION, COOKIE, PROXY_AUTHORIZATION, SET_COOKIE};
-    matches!(line, Line::Field(name, _) if [AUTHORIZATION, COOKIE, PROXY_AUTHORIZATION, SET_COOKIE].contains(name))
-}
-
-/// An encoded string literal.
-struct Text<'b> {
-    written: &'b [u8],
-    huffman: bool,
-}
-
-impl<'b> Text<'b> {
-    /// The decoded string.
-    fn decoded<'t>(&self, space: &'t mut Vec<u8>) -> Result<&'t [u8], Broken>
-    where
-        'b: 't,
-    {
-        if !self.huffman {
-            return Ok(self.written);
-        }
-        space.clear();
-        huffman::decode(self.written, space).ok_or(Broken)?;
-        Ok(space)
-    }
-}
-
-/// Consumes a string literal without decoding it.
-fn skip_text<'b>(block: &mut &'b [u8]) -> Result<Text<'b>, Broken> {
-    let huffman = block.first().ok_or(Broken)? & 0x80 != 0;
+/// Decodes a string literal, and appends it to `text`.
+fn string(block: &mut &[u8], text: &mut Vec<u8>) -> Result<(), Broken> {
+    let is_huffman = block.first().ok_or(Broken)? & 0x80 != 0;
     let length = integer(block, 7)?;
-    let (written, rest) = block.split_at_checked(length).ok_or(Broken)?;
-    *block = rest;
-    Ok(Text { written, huffman })
+    let written = block.split_off(..length).ok_or(Broken)?;
+    if is_huffman {
+        return huffman::decode(written, text).ok_or(Broken);
+    }
+    text.extend_from_slice(written);
+    Ok(())
 }
 
 /// An integer that begins in the low bits of the first byte (RFC 7541, 5.1).
+#[inline]
 pub(super) fn integer(block: &mut &[u8], bits: u32) -> Result<usize, Broken> {
     let (first, mut rest) = block.split_first().ok_or(Broken)?;
     let most = (1_usize << bits) - 1;

@@ -77,7 +77,7 @@ impl Discard {
             rest = rest.get(length..).ok_or(Stop::Incomplete)?;
         }
         if changes_table {
-            decoder.read(&input[..input.len() - rest.len()], &mut |_, _| {}).map_err(|Broken| Stop::Broken)?;
+            decoder.read(&input[..input.len() - rest.len()], &mut |_| {}).map_err(|Broken| Stop::Broken)?;
         }
         Ok(rest)
     }
@@ -101,12 +101,12 @@ mod tests {
                     let mut read = Decoder::new();
                     let mut skipped = Decoder::new();
                     let mut discard = Discard::default();
-                    read.read(&block, &mut |_, _| {}).unwrap();
+                    read.read(&block, &mut |_| {}).unwrap();
                     block.chunks(step).for_each(|fragment| discard.feed(&mut skipped, fragment).unwrap());
                     assert!(discard.is_complete());
                     let [read, skipped] = [read, skipped].map(|mut decoder| {
                         let mut table = Vec::new();
-                        let _ = decoder.read(b"\xbe\xbf\xc0", &mut |line, _| table.push(line));
+                        let _ = decoder.read(b"\xbe\xbf\xc0", &mut |line| table.push(line.with(line.text.to_vec())));
                         table
                     });
                     assert_eq!(read.len(), if kind == b"\x40" { 1 } else { 2 });

@@ -3,7 +3,8 @@
 
 use super::fixed;
 use super::{LINE_BYTES, TABLE_BYTES, fold};
-use http::HeaderValue;
+use crate::message::fields::Field;
+use crate::message::name::{Name, Names};
 use std::collections::VecDeque;
 
 /// Most entries in the dynamic table.
@@ -66,21 +67,27 @@ impl Encoder {
         integer(out, 0x80, 7, number);
     }
 
-    pub(crate) fn field(&mut self, out: &mut Vec<u8>, name: &str, value: &HeaderValue) {
-        if value.is_sensitive() {
-            return literal(out, 0x10, 4, name, value.as_bytes());
-        }
-        match name {
-            // These either vary per message or are secrets, which indexing would expose to guessing.
-            "authorization" | "content-length" | "cookie" | "proxy-authorization" | "set-cookie" => {
-                literal(out, 0, 4, name, value.as_bytes());
-            }
-            _ => self.line(out, name, value.as_bytes()),
+    #[inline]
+    pub(crate) fn field(&mut self, out: &mut Vec<u8>, Field { name, spelled, value, is_sensitive }: Field<'_>) {
+        // These either vary per message or are secrets, which indexing would expose to guessing.
+        const UNINDEXED: Names = Names::of(&[
+            Name::Authorization,
+            Name::ContentLength,
+            Name::Cookie,
+            Name::ProxyAuthorization,
+            Name::SetCookie,
+        ]);
+        if is_sensitive {
+            literal(out, 0x10, 4, spelled, value);
+        } else if UNINDEXED.has(name) {
+            literal(out, 0, 4, spelled, value);
+        } else {
+            self.line(out, spelled, value);
         }
     }
 
-    /// Writes a field, and indexes it if it repeats.
-    pub(crate) fn line(&mut self, out: &mut Vec<u8>, name: &str, value: &[u8]) {
+    /// Writes a field whose name is in any case, and indexes it if it repeats.
+    pub(crate) fn line(&mut self, out: &mut Vec<u8>, name: &[u8], value: &[u8]) {
         let bytes = name.len() + value.len() + LINE_BYTES;
         if bytes > LINE_BYTES_MAX.min(self.bytes_max) {
             return literal(out, 0, 4, name, value);
@@ -88,7 +95,7 @@ impl Encoder {
         if self.slots.is_empty() {
             self.slots = vec![Slot::default(); SLOTS];
         }
-        let hash = hash(name.as_bytes(), value);
+        let hash = hash(name, value);
         let at = hash as usize % SLOTS;
         let slot = self.slots[at];
         if slot.hash != hash {
@@ -108,7 +115,7 @@ impl Encoder {
         if self.table.len() >= LINES_MAX {
             self.drop_oldest();
         }
-        self.table.push_front([name.as_bytes(), b":", value].concat().into());
+        self.table.push_front([name, b":", value].concat().into());
         self.bytes += bytes;
         self.added = self.added.wrapping_add(1).max(1);
         self.slots[at].number = self.added;
@@ -126,8 +133,8 @@ impl Encoder {
 }
 
 /// Compares a table entry, stored as `name:value`.
-fn is(line: &[u8], name: &str, value: &[u8]) -> bool {
-    line.len() == name.len() + 1 + value.len() && line.starts_with(name.as_bytes()) && line.ends_with(value)
+fn is(line: &[u8], name: &[u8], value: &[u8]) -> bool {
+    line.strip_prefix(name).and_then(|rest| rest.strip_prefix(b":")) == Some(value)
 }
 
 fn hash(name: &[u8], value: &[u8]) -> u32 {
@@ -135,18 +142,15 @@ fn hash(name: &[u8], value: &[u8]) -> u32 {
 }
 
 /// Writes a literal field, with an indexed name if the static table has it.
-fn literal(out: &mut Vec<u8>, mark: u8, bits: u32, name: &str, value: &[u8]) {
+fn literal(out: &mut Vec<u8>, mark: u8, bits: u32, name: &[u8], value: &[u8]) {
     let number = fixed::number(name);
     integer(out, mark, bits, number);
     if number == 0 {
-        text(out, name.as_bytes());
+        integer(out, 0, 7, name.len());
+        out.extend(name.iter().map(u8::to_ascii_lowercase));
     }
-    text(out, value);
-}
-
-fn text(out: &mut Vec<u8>, text: &[u8]) {
-    integer(out, 0, 7, text.len());
-    out.extend_from_slice(text);
+    integer(out, 0, 7, value.len());
+    out.extend_from_slice(value);
 }
 
 /// An integer in the low bits of the first byte, whose others are `mark`.

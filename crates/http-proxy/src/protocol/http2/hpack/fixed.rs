@@ -1,8 +1,9 @@
 //! The static table (RFC 7541, appendix A).
 
-use super::line::{Line, Name};
-use bytes::Bytes;
-use http::{HeaderName, HeaderValue};
+use super::decode::Entry;
+use super::line::{Line, Role};
+use crate::message::name;
+use crate::message::spelling::capitalize;
 use std::sync::LazyLock;
 
 /// The number of entries. Indices start at 1.
@@ -72,30 +73,17 @@ const TEXT: [(&str, &str); COUNT] = [
     ("www-authenticate", ""),
 ];
 
-/// An entry: its field, its name and its size.
-pub(super) struct Known {
-    pub(super) line: Line,
-    pub(super) name: Name,
-    pub(super) name_bytes: usize,
-    pub(super) value_bytes: usize,
-}
-
-static LINES: LazyLock<[Known; COUNT]> = LazyLock::new(|| {
+static LINES: LazyLock<[Entry; COUNT]> = LazyLock::new(|| {
     TEXT.map(|(name, value)| {
-        let known = match Name::parse(name.as_bytes()) {
-            Name::Field(_) => Name::Field(HeaderName::from_static(name)),
-            pseudo => pseudo,
-        };
-        let line = match &known {
-            Name::Field(field) => Line::Field(field.clone(), HeaderValue::from_static(value)),
-            pseudo => Line::new(pseudo.clone(), Bytes::from_static(value.as_bytes())),
-        };
-        Known { line, name: known, name_bytes: name.len(), value_bytes: value.len() }
+        let mut text = [name, ": ", value, "\r\n"].concat().into_bytes();
+        capitalize(&mut text[..name.len()]);
+        let role = Role::of(name.as_bytes());
+        Line { text: text.into(), name_bytes: name.len() as u32, role, has_valid_value: true, is_sensitive: false }
     })
 });
 
 /// The entry at that index.
-pub(super) fn line(number: usize) -> Option<&'static Known> {
+pub(super) fn line(number: usize) -> Option<&'static Entry> {
     LINES.get(number.checked_sub(1)?)
 }
 
@@ -120,9 +108,9 @@ static NUMBERS: [u8; SLOTS] = {
 
 const fn slot(name: &[u8]) -> usize {
     let length = name.len();
-    let last = name[name.len() - 1] as usize;
-    let first = name[0] as usize;
-    let middle = name[name.len() / 2] as usize;
+    let last = (name[name.len() - 1] | 0x20) as usize;
+    let first = (name[0] | 0x20) as usize;
+    let middle = (name[name.len() / 2] | 0x20) as usize;
     (length * 29 + first * 7 + middle * 3 + last * 13) % SLOTS
 }
 
@@ -140,15 +128,15 @@ const fn same(one: &[u8], other: &[u8]) -> bool {
     true
 }
 
-/// The index of the first entry with that name; 0 if there is none.
-pub(super) fn number(name: &str) -> usize {
+/// The index of the first entry with that name, in any case; 0 if there is none.
+pub(super) fn number(name: &[u8]) -> usize {
     if name.is_empty() {
         return 0;
     }
-    let mut slot = slot(name.as_bytes());
+    let mut slot = slot(name);
     loop {
         let number = usize::from(NUMBERS[slot]);
-        if number == 0 || TEXT[number - 1].0 == name {
+        if number == 0 || name::is(TEXT[number - 1].0.as_bytes(), name) {
             return number;
         }
         slot = (slot + 1) % SLOTS;
@@ -163,13 +151,13 @@ mod tests {
     fn names_are_found_at_their_first_line() {
         for (name, _) in TEXT {
             let first = TEXT.iter().position(|(known, _)| *known == name).unwrap() + 1;
-            assert_eq!(number(name), first, "{name}");
+            assert_eq!(number(name.as_bytes()), first, "{name}");
         }
         for other in ["", "x", "accept-", "x-request-id", "grpc-status", "acceptx", ":protocol"] {
-            assert_eq!(number(other), 0, "{other}");
+            assert_eq!(number(other.as_bytes()), 0, "{other}");
         }
-        assert_eq!(line(2).unwrap().line, Line::Method(http::Method::GET));
-        assert_eq!(line(54).unwrap().name, Name::Field(http::header::SERVER));
+        assert_eq!((line(2).unwrap().role, line(2).unwrap().value()), (Role::Method, &b"GET"[..]));
+        assert_eq!(line(54).unwrap().name(), b"Server");
         assert!(line(0).is_none() && line(62).is_none());
     }
 }

@@ -23,13 +23,12 @@ const LENGTHS: [u8; 257] = [
 ];
 
 const BITS_MAX: usize = 30;
-/// Codes up to this length are looked up at once.
-const SHORT_BITS: usize = 10;
+const BITS_MIN: usize = 5;
+/// The codes within this many bits are looked up at once.
+const STEP_BITS: usize = 12;
 const END: u16 = 256;
 
 struct Code {
-    /// Indexed by the next bits: a byte and its code length, or length 0 for a longer code.
-    short: [(u8, u8); 1 << SHORT_BITS],
     /// For each length: its first code, and the offset of its bytes in `ordered`.
     first: [u32; BITS_MAX + 1],
     offset: [u16; BITS_MAX + 1],
@@ -41,13 +40,8 @@ static CODE: Code = Code::new();
 
 impl Code {
     const fn new() -> Code {
-        let mut code = Code {
-            short: [(0, 0); 1 << SHORT_BITS],
-            first: [0; BITS_MAX + 1],
-            offset: [0; BITS_MAX + 1],
-            count: [0; BITS_MAX + 1],
-            ordered: [0; 257],
-        };
+        let mut code =
+            Code { first: [0; BITS_MAX + 1], offset: [0; BITS_MAX + 1], count: [0; BITS_MAX + 1], ordered: [0; 257] };
         let mut length = 1;
         let mut next = 0_u32;
         let mut placed = 0;
@@ -58,16 +52,6 @@ impl Code {
             let mut byte = 0;
             while byte < LENGTHS.len() {
                 if LENGTHS[byte] as usize == length {
-                    if length <= SHORT_BITS {
-                        let rest = SHORT_BITS - length;
-                        let from = (next as usize) << rest;
-                        let many = 1 << rest;
-                        let mut at = 0;
-                        while at < many {
-                            code.short[from + at] = (byte as u8, length as u8);
-                            at += 1;
-                        }
-                    }
                     code.ordered[placed as usize] = byte as u16;
                     placed += 1;
                     next += 1;
@@ -81,54 +65,132 @@ impl Code {
         assert!(next == 1 << BITS_MAX && placed == 257);
         code
     }
+
+    /// The byte whose code begins `bits`, and that code's length. `None` for EOS.
+    const fn first_byte(&self, bits: u64) -> Option<(u8, usize)> {
+        let mut length = BITS_MIN;
+        loop {
+            let nth = ((bits >> (64 - length)) as u32).wrapping_sub(self.first[length]);
+            if nth < self.count[length] as u32 {
+                let byte = self.ordered[self.offset[length] as usize + nth as usize];
+                return if byte == END { None } else { Some((byte as u8, length)) };
+            }
+            length += 1;
+        }
+    }
 }
+
+/// The whole codes within [`STEP_BITS`], of which there are up to two.
+#[derive(Clone, Copy)]
+struct Step {
+    bytes: [u8; 2],
+    count: u8,
+    bits: u8,
+}
+
+static STEPS: [Step; 1 << STEP_BITS] = {
+    let mut steps = [Step { bytes: [0; 2], count: 0, bits: 0 }; 1 << STEP_BITS];
+    let mut index = 0;
+    while index < steps.len() {
+        let step = &mut steps[index];
+        while let Some((byte, length)) = CODE.first_byte((index as u64) << (64 - STEP_BITS) << step.bits)
+            && step.bits as usize + length <= STEP_BITS
+        {
+            step.bytes[step.count as usize] = byte;
+            step.count += 1;
+            step.bits += length as u8;
+        }
+        index += 1;
+    }
+    steps
+};
 
 /// Appends the decoded string to `out`; `None` if the input is invalid.
 pub(super) fn decode(coded: &[u8], out: &mut Vec<u8>) -> Option<()> {
-    out.reserve(coded.len() * 8 / 5 + 1);
-    // The next bits are the most significant.
-    let mut bits = 0_u64;
-    let mut have = 0_usize;
-    let mut at = 0;
+    let start = out.len();
+    // Each step writes two bytes.
+    out.resize(start + coded.len() * 8 / BITS_MIN + 2, 0);
+    let length = decode_into(coded, &mut out[start..])?;
+    out.truncate(start + length);
+    Some(())
+}
+
+/// Returns the decoded length.
+fn decode_into(coded: &[u8], out: &mut [u8]) -> Option<usize> {
+    let mut left = coded.len() * 8;
+    let mut written = 0;
     loop {
-        while have <= 56 && at < coded.len() {
-            bits |= u64::from(coded[at]) << (56 - have);
-            have += 8;
-            at += 1;
+        let mut bits = next_bits(coded, coded.len() * 8 - left);
+        let before = left;
+        // This many steps fit the 57 bits. One at a long code changes nothing.
+        for _ in 0..4 {
+            let step = STEPS[(bits >> (64 - STEP_BITS)) as usize];
+            let Some(rest) = left.checked_sub(step.bits.into()) else { break };
+            *out.get_mut(written..)?.first_chunk_mut()? = step.bytes;
+            written += usize::from(step.count);
+            bits <<= step.bits;
+            left = rest;
         }
-        let (byte, length) = CODE.short[(bits >> (64 - SHORT_BITS)) as usize];
-        let length = usize::from(length);
-        if length != 0 && length <= have {
-            out.push(byte);
-            bits <<= length;
-            have -= length;
+        if left < before {
             continue;
         }
         // What is left may be padding: less than a byte, all ones.
-        if have < 8 && at == coded.len() {
-            let padding = if have == 0 { 0 } else { u64::MAX << (64 - have) };
-            return (bits == padding).then_some(());
+        if left < 8 && bits == u64::MAX << ((coded.len() * 8 - left) % 8) {
+            return Some(written);
         }
-        let (byte, length) = long(bits)?;
-        if length > have {
-            return None;
-        }
-        out.push(byte);
-        bits <<= length;
-        have -= length;
+        let (byte, length) = CODE.first_byte(bits)?;
+        left = left.checked_sub(length)?;
+        out[written] = byte;
+        written += 1;
     }
 }
 
-/// A code that is not in the table of the short ones.
-#[cold]
-fn long(bits: u64) -> Option<(u8, usize)> {
-    for length in SHORT_BITS + 1..=BITS_MAX {
-        let code = (bits >> (64 - length)) as u32;
-        let nth = code.wrapping_sub(CODE.first[length]);
-        if code >= CODE.first[length] && nth < u32::from(CODE.count[length]) {
-            let byte = CODE.ordered[usize::from(CODE.offset[length]) + nth as usize];
-            return if byte == END { None } else { Some((byte as u8, length)) };
+/// At least 57 bits from this position on, the first as the most significant. Ones follow the input.
+#[inline]
+fn next_bits(coded: &[u8], position: usize) -> u64 {
+    let rest = &coded[position / 8..];
+    let eight = match rest.first_chunk() {
+        Some(eight) => u64::from_be_bytes(*eight),
+        None => rest.iter().rev().fold(u64::MAX, |bits, byte| bits >> 8 | u64::from(*byte) << 56),
+    };
+    eight << (position % 8)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Decodes one bit at a time, as RFC 7541 describes it.
+    fn slowly(coded: &[u8]) -> Option<Vec<u8>> {
+        let mut out = Vec::new();
+        let mut code = 0;
+        let mut length = 0;
+        for bit in coded.iter().flat_map(|byte| (0..8).rev().map(move |shift| u32::from(byte >> shift & 1))) {
+            code = code << 1 | bit;
+            length += 1;
+            let nth = code.wrapping_sub(CODE.first[length]) as usize;
+            if nth < usize::from(CODE.count[length]) {
+                out.push(u8::try_from(CODE.ordered[usize::from(CODE.offset[length]) + nth]).ok()?);
+                (code, length) = (0, 0);
+            }
         }
+        (length < 8 && code == (1 << length) - 1).then_some(out)
     }
-    None
+
+    #[test]
+    fn any_input_is_decoded_as_it_is_bit_by_bit() {
+        let mut rng = fastrand::Rng::with_seed(5);
+        let random = (0..100_000).map(|_| {
+            // Long codes and padding are runs of ones.
+            Vec::from_iter((0..rng.usize(..24)).map(|_| if rng.u8(..4) == 0 { 0xff } else { rng.u8(..) }))
+        });
+        let mut valid = 0;
+        for coded in (0..=u16::MAX).map(|two| two.to_be_bytes().to_vec()).chain(random) {
+            let mut out = vec![7];
+            let decoded = decode(&coded, &mut out).map(|()| out[1..].to_vec());
+            assert_eq!(decoded, slowly(&coded), "{coded:02x?}");
+            valid += usize::from(decoded.is_some());
+        }
+        assert!(valid > 20_000, "{valid}");
+    }
 }

@@ -1,96 +1,78 @@
-//! A decoded header in `http` types, so that table entries are parsed only once.
+//! A decoded header, in the form that a head stores, so that a table's entry is checked only once.
 
-use crate::message::host;
-use crate::message::target::{self, AsItCame};
-use bytes::Bytes;
-use http::uri::{Authority, PathAndQuery, Scheme};
-use http::{HeaderName, HeaderValue, Method, StatusCode};
+use super::LINE_BYTES;
+use crate::message::fields::{self, Field};
+use crate::message::name::Name;
 
-/// One decoded header field.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Line {
-    Method(Method),
-    Scheme(Scheme),
-    /// `None`: it is empty.
-    Authority(Option<Authority>),
-    Path(PathAndQuery),
-    /// A path with bytes that a URI cannot hold: escaped, and as received.
-    RawPath(Box<(PathAndQuery, AsItCame)>),
-    Status(StatusCode),
-    Field(HeaderName, HeaderValue),
-    /// An invalid name or value, which makes the message malformed.
-    Wrong(Name),
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Name {
+/// What a name means.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Role {
     Method,
     Scheme,
     Authority,
     Path,
     Status,
-    Field(HeaderName),
+    Field(Name),
     /// An invalid name.
-    Wrong,
+    Invalid,
 }
 
-impl Name {
+/// One decoded header. Its `text` is `Name: value\r\n`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Line<T> {
+    pub(crate) text: T,
+    pub(super) name_bytes: u32,
+    pub(crate) role: Role,
+    /// The value has no control byte.
+    pub(crate) has_valid_value: bool,
+    /// It must never be indexed.
+    pub(crate) is_sensitive: bool,
+}
+
+impl Role {
     /// Parses a name from the wire.
-    pub(super) fn parse(text: &[u8]) -> Name {
-        match text {
-            b":method" => Name::Method,
-            b":scheme" => Name::Scheme,
-            b":authority" => Name::Authority,
-            b":path" => Name::Path,
-            b":status" => Name::Status,
-            // `HeaderName` would lowercase it, but HTTP/2 forbids upper case.
-            _ if text.iter().any(u8::is_ascii_uppercase) => Name::Wrong,
-            _ => HeaderName::from_bytes(text).map_or(Name::Wrong, Name::Field),
-        }
-    }
-}
-
-impl Line {
-    pub(super) fn new(name: Name, value: Bytes) -> Line {
+    pub(super) fn of(name: &[u8]) -> Role {
         match name {
-            Name::Field(name) => match HeaderValue::from_maybe_shared(value) {
-                Ok(value) => Line::Field(name, value),
-                Err(_) => Line::Wrong(Name::Field(name)),
-            },
-            Name::Method => Method::from_bytes(&value).map_or(Line::Wrong(name), Line::Method),
-            Name::Scheme => Scheme::try_from(&*value).map_or(Line::Wrong(name), Line::Scheme),
-            Name::Authority if value.is_empty() => Line::Authority(None),
-            Name::Authority if !host::is_valid(&value) => Line::Wrong(name),
-            Name::Authority => match Authority::from_maybe_shared(value) {
-                Ok(authority) => Line::Authority(Some(authority)),
-                Err(_) => Line::Wrong(name),
-            },
-            Name::Path => path(value).unwrap_or(Line::Wrong(name)),
-            Name::Status => StatusCode::from_bytes(&value).map_or(Line::Wrong(name), Line::Status),
-            Name::Wrong => Line::Wrong(name),
-        }
-    }
-
-    pub(super) fn name(&self) -> Name {
-        match self {
-            Line::Method(_) => Name::Method,
-            Line::Scheme(_) => Name::Scheme,
-            Line::Authority(_) => Name::Authority,
-            Line::Path(_) | Line::RawPath(_) => Name::Path,
-            Line::Status(_) => Name::Status,
-            Line::Field(name, _) => Name::Field(name.clone()),
-            Line::Wrong(name) => name.clone(),
+            b":method" => Role::Method,
+            b":scheme" => Role::Scheme,
+            b":authority" => Role::Authority,
+            b":path" => Role::Path,
+            b":status" => Role::Status,
+            _ if fields::is_name(name) && !name.iter().any(u8::is_ascii_uppercase) => Role::Field(Name::of(name)),
+            _ => Role::Invalid,
         }
     }
 }
 
-/// Parses `:path`, which must start with a slash or be `*` (RFC 9113, 8.3.1).
-fn path(value: Bytes) -> Option<Line> {
-    if value.first() != Some(&b'/') && *value != *b"*" {
-        return None;
+impl<T: AsRef<[u8]>> Line<T> {
+    /// The same line with another copy of its text.
+    #[inline]
+    pub(crate) fn with<U>(&self, text: U) -> Line<U> {
+        let Line { name_bytes, role, has_valid_value, is_sensitive, .. } = *self;
+        Line { text, name_bytes, role, has_valid_value, is_sensitive }
     }
-    Some(match target::path_and_query(value)? {
-        (path, None) => Line::Path(path),
-        (path, Some(raw)) => Line::RawPath(Box::new((path, raw))),
-    })
+
+    #[inline]
+    pub(crate) fn name(&self) -> &[u8] {
+        &self.text.as_ref()[..self.name_bytes as usize]
+    }
+
+    #[inline]
+    pub(crate) fn value(&self) -> &[u8] {
+        let text = self.text.as_ref();
+        &text[self.name_bytes as usize + 2..text.len() - 2]
+    }
+
+    /// Its size in tables and header lists.
+    #[inline]
+    pub(crate) fn bytes(&self) -> usize {
+        self.text.as_ref().len() - ": \r\n".len() + LINE_BYTES
+    }
+
+    /// `None` unless it is a valid regular header.
+    #[inline]
+    pub(crate) fn field(&self) -> Option<Field<'_>> {
+        let (Role::Field(name), true) = (self.role, self.has_valid_value) else { return None };
+        Some(Field { name, spelled: self.name(), value: self.value(), is_sensitive: self.is_sensitive })
+    }
 }

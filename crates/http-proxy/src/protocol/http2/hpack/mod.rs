@@ -5,13 +5,12 @@ mod discard;
 mod encode;
 mod fixed;
 mod huffman;
-mod known;
 mod line;
 
 pub(crate) use decode::Decoder;
 pub(crate) use discard::Discard;
 pub(crate) use encode::Encoder;
-pub(crate) use line::Line;
+pub(crate) use line::{Line, Role};
 
 /// The initial dynamic table size, in bytes (RFC 9113, 6.5.2).
 pub(crate) const TABLE_BYTES: usize = 4096;

@@ -1,8 +1,8 @@
 //! The examples of RFC 7541, appendix C, in both directions, and invalid input.
 
-use super::line::{Line, Name};
-use super::{Decoder, Encoder};
-use http::{HeaderName, HeaderValue};
+use super::{Decoder, Encoder, Line, Role};
+use crate::message::fields::Field;
+use crate::message::name::Name;
 
 fn bytes(hex: &str) -> Vec<u8> {
     let digits: Vec<char> = hex.chars().filter(|digit| !digit.is_whitespace()).collect();
@@ -14,8 +14,8 @@ fn bytes(hex: &str) -> Vec<u8> {
 fn read(decoder: &mut Decoder, block: &[u8]) -> Option<(Vec<(String, String)>, usize)> {
     let mut lines = Vec::new();
     let mut total = 0;
-    let take = |line: Line, size: usize| {
-        total += size;
+    let take = |line: Line<&[u8]>| {
+        total += line.bytes();
         lines.push(text(&line));
     };
     let mut take = take;
@@ -23,18 +23,19 @@ fn read(decoder: &mut Decoder, block: &[u8]) -> Option<(Vec<(String, String)>, u
     Some((lines, total))
 }
 
-fn text(line: &Line) -> (String, String) {
-    let (name, value) = match line {
-        Line::Method(method) => (":method", method.to_string()),
-        Line::Scheme(scheme) => (":scheme", scheme.to_string()),
-        Line::Authority(authority) => (":authority", authority.as_ref().map(ToString::to_string).unwrap_or_default()),
-        Line::Path(path) => (":path", path.to_string()),
-        Line::RawPath(both) => (":path", both.0.to_string()),
-        Line::Status(status) => (":status", status.as_str().to_owned()),
-        Line::Field(name, value) => (name.as_str(), value.as_bytes().iter().map(|byte| char::from(*byte)).collect()),
-        Line::Wrong(_) => ("wrong", String::new()),
-    };
-    (name.to_owned(), value)
+fn text(line: &Line<&[u8]>) -> (String, String) {
+    if line.role == Role::Invalid || !line.has_valid_value {
+        return ("wrong".to_owned(), String::new());
+    }
+    (latin1(line.name()).to_lowercase(), latin1(line.value()))
+}
+
+fn latin1(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| char::from(*byte)).collect()
+}
+
+fn field<'f>(name: &'f str, value: &'f [u8], is_sensitive: bool) -> Field<'f> {
+    Field { name: Name::of(name.as_bytes()), spelled: name.as_bytes(), value, is_sensitive }
 }
 
 fn lines(all: &[(&str, &str)]) -> Vec<(String, String)> {
@@ -154,13 +155,13 @@ fn what_is_no_hpack_is_refused() {
     ] {
         assert!(read(&mut Decoder::new(), &bytes(broken)).is_none(), "{broken}");
     }
-    // An invalid field decodes as `Wrong`, and still takes its table entry.
-    for wrong in ["40 01 41 01 62", "40 02 3a 78 01 62", "40 00 01 62", "40 01 61 01 0a", "42 00", "44 01 61"] {
+    // An invalid field is marked so, and still takes its table entry.
+    for wrong in ["40 01 41 01 62", "40 02 3a 78 01 62", "40 00 01 62", "40 01 61 01 0a"] {
         let mut decoder = Decoder::new();
         assert_eq!(read(&mut decoder, &bytes(wrong)).unwrap().0[0].0, "wrong", "{wrong}");
         assert_eq!(read(&mut decoder, &bytes("be")).unwrap().0[0].0, "wrong", "{wrong}");
     }
-    assert_eq!(Name::parse(b"Host"), Name::Wrong);
+    assert_eq!(Role::of(b"Host"), Role::Invalid);
 }
 
 #[test]
@@ -181,10 +182,9 @@ fn what_is_written_is_read_and_what_comes_again_is_short() {
                 let name = *draw.choice(&names).unwrap();
                 let length = *draw.choice(&[0, 1, 10, 100, 127, 128, 400, 700]).unwrap();
                 let letter = *draw.choice(b"ab\xe9").unwrap();
-                let mut value = HeaderValue::from_bytes(&vec![letter; length]).unwrap();
-                value.set_sensitive(draw.u8(..) < 20);
-                encoder.field(&mut block, name, &value);
-                wanted.push(text(&Line::Field(HeaderName::from_static(name), value)));
+                let value = vec![letter; length];
+                encoder.field(&mut block, field(name, &value, draw.u8(..) < 20));
+                wanted.push((name.to_owned(), latin1(&value)));
             }
             assert_eq!(read(&mut decoder, &block).unwrap().0, wanted);
         }
@@ -193,8 +193,8 @@ fn what_is_written_is_read_and_what_comes_again_is_short() {
     let mut lengths = Vec::new();
     for _ in 0..4 {
         let mut block = Vec::new();
-        encoder.line(&mut block, ":path", b"/package.Service/Method");
-        encoder.field(&mut block, "user-agent", &HeaderValue::from_static("grpc-go/1.60.0"));
+        encoder.line(&mut block, b":path", b"/package.Service/Method");
+        encoder.field(&mut block, field("user-agent", b"grpc-go/1.60.0", false));
         lengths.push(block.len());
     }
     // In a literal without indexing, an index above 14 takes two bytes.
@@ -203,19 +203,16 @@ fn what_is_written_is_read_and_what_comes_again_is_short() {
 
 #[test]
 fn a_secret_is_never_put_in_a_table() {
-    let mut secret = HeaderValue::from_static("hush");
-    secret.set_sensitive(true);
     let mut encoder = Encoder::new();
     let mut decoder = Decoder::new();
     let mut block = Vec::new();
     for _ in 0..3 {
-        encoder.field(&mut block, "x-key", &secret);
-        encoder.field(&mut block, "authorization", &HeaderValue::from_static("Bearer hush"));
+        encoder.field(&mut block, field("x-key", b"hush", true));
+        encoder.field(&mut block, field("authorization", b"Bearer hush", false));
     }
     let mut seen = 0;
-    let read = decoder.read(&block, &mut |line, _| {
-        let Line::Field(name, value) = line else { panic!("a field") };
-        assert_eq!(value.is_sensitive(), name == "x-key");
+    let read = decoder.read(&block, &mut |line| {
+        assert_eq!(line.is_sensitive, line.name() == b"X-Key");
         seen += 1;
     });
     assert!(read.is_ok() && seen == 6);

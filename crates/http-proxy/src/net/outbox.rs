@@ -1,12 +1,16 @@
-//! The write queue. Small frames share one buffer; large data is not copied.
+//! A socket's write queue. Heads, framing and small data share one buffer; large data is not copied.
 
+use super::socket::Socket;
 use bytes::{Buf, Bytes};
 use std::cell::RefCell;
 use std::collections::VecDeque;
-use std::io::IoSlice;
+use std::io::{self, IoSlice};
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use tokio::io::AsyncWrite;
 
 /// Shorter body pieces are copied.
-const COPIED_BYTES_MAX: usize = 1024;
+const COPIED_BYTES_MAX: usize = 2048;
 /// The number and size of the buffers that a thread keeps.
 const BUFFERS_KEPT: usize = 8;
 const KEPT_BYTES_MAX: usize = 64 * 1024;
@@ -14,10 +18,10 @@ const KEPT_BYTES_MAX: usize = 64 * 1024;
 const WRITTEN_BYTES_MAX: usize = 16 * 1024;
 const BUFFER_BYTES: usize = 4 * 1024;
 /// Most iovecs per write.
-pub(super) const SLICES: usize = 32;
+pub(crate) const SLICES: usize = 32;
 
 #[derive(Default)]
-pub(super) struct Outbox {
+pub(crate) struct Outbox {
     /// Returned to the thread's pool when empty.
     small: Vec<u8>,
     /// Bytes of `small` already written.
@@ -25,6 +29,8 @@ pub(super) struct Outbox {
     /// Large data, each with its position in `small`.
     large: VecDeque<(usize, Bytes)>,
     large_bytes: usize,
+    /// All bytes that the kernel has accepted, by which timers see progress.
+    pub(crate) sent: u64,
 }
 
 thread_local! {
@@ -32,8 +38,9 @@ thread_local! {
 }
 
 impl Outbox {
-    /// The buffer for small frames.
-    pub(super) fn small(&mut self) -> &mut Vec<u8> {
+    /// The buffer for small pieces.
+    #[inline]
+    pub(crate) fn small(&mut self) -> &mut Vec<u8> {
         if self.small.capacity() == 0 {
             let kept = KEPT.try_with(|kept| kept.borrow_mut().pop()).ok().flatten();
             self.small = kept.unwrap_or_else(|| Vec::with_capacity(BUFFER_BYTES));
@@ -41,26 +48,31 @@ impl Outbox {
         &mut self.small
     }
 
+    #[inline]
+    pub(crate) fn copy(&mut self, bytes: &[u8]) {
+        self.small().extend_from_slice(bytes);
+    }
+
     /// Appends body data.
-    pub(super) fn push(&mut self, piece: Bytes) {
+    pub(crate) fn push(&mut self, piece: Bytes) {
         if piece.len() <= COPIED_BYTES_MAX {
-            self.small().extend_from_slice(&piece);
+            self.copy(&piece);
         } else {
             self.large_bytes += piece.len();
             self.large.push_back((self.small.len(), piece));
         }
     }
 
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.small.len() - self.start + self.large_bytes
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.small.is_empty() && self.large.is_empty()
     }
 
     /// The first pieces, in order. Returns how many.
-    pub(super) fn slices<'b>(&'b self, slices: &mut [IoSlice<'b>; SLICES]) -> usize {
+    pub(crate) fn slices<'b>(&'b self, slices: &mut [IoSlice<'b>; SLICES]) -> usize {
         let mut at = self.start;
         let mut count = 0;
         for (until, piece) in &self.large {
@@ -85,8 +97,57 @@ impl Outbox {
         count
     }
 
+    /// Writes once, and returns the count for [`Outbox::written`].
+    #[inline]
+    pub(crate) fn poll_write(&self, socket: &mut Socket, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
+        let socket = Pin::new(socket);
+        let count = if self.large.is_empty() {
+            ready!(socket.poll_write(cx, &self.small[self.start..]))?
+        } else {
+            let mut slices = [IoSlice::new(&[]); SLICES];
+            let used = self.slices(&mut slices);
+            ready!(socket.poll_write_vectored(cx, &slices[..used]))?
+        };
+        Poll::Ready(if count == 0 { Err(io::ErrorKind::WriteZero.into()) } else { Ok(count) })
+    }
+
+    /// Writes the whole queue.
+    pub(crate) fn poll_flush(&mut self, socket: &mut Socket, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        while !self.is_empty() {
+            let count = ready!(self.poll_write(socket, cx))?;
+            self.written(count);
+        }
+        if socket.is_plaintext() { Poll::Ready(Ok(())) } else { Pin::new(socket).poll_flush(cx) }
+    }
+
+    /// Sends a short queue as the connection's last bytes. What is left needs [`Outbox::poll_flush`].
+    pub(crate) fn try_write_last(&mut self, socket: &Socket) {
+        if self.large.is_empty() && !self.is_empty() {
+            self.written(socket.try_write_last(&self.small[self.start..]));
+        }
+    }
+
+    /// Drops the content, and frees all memory.
+    #[inline]
+    pub(crate) fn clear(&mut self) {
+        if self.small.capacity() > 0 || self.large.capacity() > 0 {
+            *self = Outbox { sent: self.sent, small: Vec::new(), start: 0, large: VecDeque::new(), large_bytes: 0 };
+        }
+    }
+
     /// Removes written bytes.
-    pub(super) fn written(&mut self, mut count: usize) {
+    #[inline]
+    pub(crate) fn written(&mut self, count: usize) {
+        self.sent += count as u64;
+        if self.large.is_empty() && self.start + count == self.small.len() {
+            self.start = 0;
+            self.give_back();
+        } else {
+            self.consume(count);
+        }
+    }
+
+    fn consume(&mut self, mut count: usize) {
         while count > 0 {
             let until = self.large.front().map_or(self.small.len(), |(until, _)| *until);
             let step = count.min(until - self.start);
@@ -132,8 +193,11 @@ impl Outbox {
 }
 
 impl Drop for Outbox {
+    #[inline]
     fn drop(&mut self) {
-        self.give_back();
+        if self.small.capacity() > 0 {
+            self.give_back();
+        }
     }
 }
 

@@ -3,8 +3,8 @@
 //! Any failure falls back to ordinary reads and writes, which report it. Each thread has one pipe
 //! and empties it before yielding, so a slow client never holds it.
 
-use super::super::buffers;
-use super::super::limits::{BUFFER_BYTES, SPLICED_BYTES_MAX};
+use super::buffers;
+use super::limits::{BUFFER_BYTES, SPLICED_BYTES_MAX};
 use bytes::BytesMut;
 use rustix::pipe::{PipeFlags, SpliceFlags, fcntl_setpipe_size, pipe_with, splice};
 use std::cell::Cell;
@@ -33,24 +33,24 @@ impl Pipe {
 }
 
 /// Bytes in the pipe. Dropping them closes it.
-pub(super) struct Piece {
+pub struct Spliced {
     pipe: Pipe,
     bytes: usize,
 }
 
-impl Piece {
+impl Spliced {
     /// Takes up to `bytes_max` available bytes from a socket.
-    pub(super) fn take(from: impl AsFd, bytes_max: u64) -> Option<Piece> {
+    pub(super) fn take(from: impl AsFd, bytes_max: u64) -> Option<Spliced> {
         let pipe = Pipe::take()?;
         let most = bytes_max.min(SPLICED_BYTES_MAX as u64) as usize;
         if let Ok(bytes @ 1..) = splice(from, None, &pipe.writer, None, most, SpliceFlags::NONBLOCK) {
-            return Some(Piece { pipe, bytes });
+            return Some(Spliced { pipe, bytes });
         }
         PIPE.set(Some(pipe));
         None
     }
 
-    pub(super) fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }
 
@@ -58,7 +58,7 @@ impl Piece {
     pub(super) fn give(self, to: impl AsFd) -> io::Result<[BytesMut; 2]> {
         const CLASS: usize = BUFFER_BYTES.len() - 1;
         const { assert!(SPLICED_BYTES_MAX <= 2 * BUFFER_BYTES[CLASS]) };
-        let Piece { mut pipe, mut bytes } = self;
+        let Spliced { mut pipe, mut bytes } = self;
         bytes -= splice(&pipe.reader, None, to, None, bytes, SpliceFlags::NONBLOCK).unwrap_or(0);
         let mut rest = [BytesMut::new(), BytesMut::new()];
         for buffer in rest.iter_mut().take(bytes.div_ceil(BUFFER_BYTES[CLASS])) {
@@ -89,7 +89,7 @@ mod tests {
     }
 
     /// What a client with a small socket buffer received of a piece, and the returned rest.
-    fn given(piece: Piece, gone: bool) -> (Vec<u8>, Vec<u8>) {
+    fn given(piece: Spliced, gone: bool) -> (Vec<u8>, Vec<u8>) {
         let (ours, mut client) = UnixStream::pair().unwrap();
         ours.set_nonblocking(true).unwrap();
         rustix::net::sockopt::set_socket_send_buffer_size(&ours, 4096).unwrap();
@@ -108,7 +108,7 @@ mod tests {
         let all: Vec<u8> = (0..2 * SPLICED_BYTES_MAX).map(|_| consume_input.u8(..)).collect();
         for most in [1, 5000, BUFFER_BYTES[2], BUFFER_BYTES[2] + 1, SPLICED_BYTES_MAX, usize::MAX] {
             for gone in [false, true] {
-                let piece = Piece::take(source(&all), most as u64).unwrap();
+                let piece = Spliced::take(source(&all), most as u64).unwrap();
                 let bytes = piece.bytes();
                 assert!(bytes <= most.min(SPLICED_BYTES_MAX));
                 let (got, rest) = given(piece, gone);
@@ -120,8 +120,8 @@ mod tests {
 
     #[test]
     fn nothing_of_a_piece_that_is_dropped_reaches_the_next_client() {
-        drop(Piece::take(source(b"secret"), 100).unwrap());
-        assert!(Piece::take(source(b""), 100).is_none());
-        assert_eq!(given(Piece::take(source(b"public"), 100).unwrap(), false).0, b"public");
+        drop(Spliced::take(source(b"secret"), 100).unwrap());
+        assert!(Spliced::take(source(b""), 100).is_none());
+        assert_eq!(given(Spliced::take(source(b"public"), 100).unwrap(), false).0, b"public");
     }
 }

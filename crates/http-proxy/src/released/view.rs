@@ -1,8 +1,8 @@
-//! One view of a message head, whether it is a header map (general path) or
-//! bytes (fast path), so that routing and filters are written once.
+//! The released traits that give one view of a header map and of a fast message.
 
+use super::target;
+use crate::message::convert::AsItCame;
 use crate::message::headers::{ORIGINAL_HOST, SERVING_NAMESPACE, SERVING_REVISION};
-use crate::message::target;
 use bytes::Bytes;
 use http::header::HOST;
 use http::request::Parts;
@@ -21,15 +21,6 @@ pub trait Headers {
         self.remove_headers(|other| other.eq_ignore_ascii_case(name.as_bytes()));
         self.append_header(name, value);
     }
-}
-
-/// Headers whose values can be read, and changed where they stand. The rules of [`Headers`] apply.
-#[doc(hidden)]
-pub trait HeaderValues {
-    fn values_of(&self, name: &str) -> impl Iterator<Item = &[u8]>;
-
-    /// Replaces each value for which `replacement` returns another. An empty replacement removes the line.
-    fn replace_values(&mut self, name: &str, replacement: impl FnMut(&[u8]) -> Option<Vec<u8>>);
 }
 
 /// A request head that has been sanitized for the next hop.
@@ -86,37 +77,6 @@ impl Headers for HeaderMap {
     }
 }
 
-impl HeaderValues for HeaderMap {
-    fn values_of(&self, name: &str) -> impl Iterator<Item = &[u8]> {
-        self.get_all(name).into_iter().map(HeaderValue::as_bytes)
-    }
-
-    fn replace_values(&mut self, name: &str, mut replacement: impl FnMut(&[u8]) -> Option<Vec<u8>>) {
-        let Ok(http::header::Entry::Occupied(mut entry)) = self.try_entry(name) else { return };
-        let replaced = entry.iter().filter_map(|old| match replacement(old.as_bytes()) {
-            Some(new) => HeaderValue::try_from(new).ok().filter(|new| !new.is_empty()),
-            None => Some(old.clone()),
-        });
-        let mut values = Vec::from_iter(replaced).into_iter();
-        let Some(first) = values.next() else {
-            entry.remove();
-            return;
-        };
-        entry.insert(first);
-        values.for_each(|value| entry.append(value));
-    }
-}
-
-impl HeaderValues for Parts {
-    fn values_of(&self, name: &str) -> impl Iterator<Item = &[u8]> {
-        self.headers.values_of(name)
-    }
-
-    fn replace_values(&mut self, name: &str, replacement: impl FnMut(&[u8]) -> Option<Vec<u8>>) {
-        self.headers.replace_values(name, replacement);
-    }
-}
-
 impl Headers for Parts {
     fn append_header(&mut self, name: &str, value: &[u8]) {
         self.headers.append_header(name, value);
@@ -150,7 +110,7 @@ impl RequestHead for Parts {
     }
 
     fn header_values(&self, name: &str) -> impl Iterator<Item = &[u8]> {
-        self.values_of(name)
+        self.headers.get_all(name).into_iter().map(HeaderValue::as_bytes)
     }
 
     fn set_target(&mut self, target: &str) {
@@ -160,7 +120,7 @@ impl RequestHead for Parts {
         // A rewritten target may outgrow what a `Uri` holds; the old one must not go upstream then.
         match uri.path_and_query {
             Some(_) => self.extensions.remove(),
-            None => self.extensions.insert(target::AsItCame(target)),
+            None => self.extensions.insert(AsItCame(target)),
         };
         self.uri = Uri::from_parts(uri).unwrap_or_default();
     }

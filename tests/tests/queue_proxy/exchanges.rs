@@ -1,5 +1,4 @@
-//! The fast path matches the general path, which `TE: trailers` forces, for random bodies, slow readers and
-//! misbehaving apps.
+//! HTTP/1 exchanges with random bodies, slow readers and misbehaving apps.
 
 use fastrand::Rng;
 use std::net::SocketAddr;
@@ -211,7 +210,7 @@ async fn exchange(stream: &mut TcpStream, request: &[u8], rng: &mut Rng, slow: b
 }
 
 #[tokio::test]
-async fn the_fast_path_and_the_general_path_give_the_same_exchange() {
+async fn an_exchange_does_not_depend_on_its_timing_or_on_a_hop_by_hop_header() {
     let address = listen(app).await;
     let sidecar = TestSidecar::start(address, 10).await;
     let mut rng = Rng::with_seed(5);
@@ -292,11 +291,10 @@ async fn concurrent_long_responses_reach_their_own_clients_despite_stalls_and_di
     clients.join_all().await;
 }
 
-const PATHS: [&str; 2] = ["", "te: trailers\r\n"];
 const CHUNKED: &str = "HTTP/1.1 200 OK\r\nDate: today\r\nTransfer-Encoding: chunked\r\n\r\n";
 
 /// Sends a request through a new sidecar. Returns the client's socket, and the app's once it has
-/// read the request. An earlier request fills the pool, without which there is no fast path.
+/// read the request. An earlier request fills the pool.
 async fn in_flight(headers: &str) -> (TcpStream, TcpStream, TestSidecar) {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let sidecar = TestSidecar::start(listener.local_addr().unwrap(), 1).await;
@@ -312,7 +310,7 @@ async fn in_flight(headers: &str) -> (TcpStream, TcpStream, TestSidecar) {
 }
 
 #[tokio::test]
-async fn both_paths_reframe_chunks_alike_and_never_complete_a_broken_body() {
+async fn chunks_are_reframed_and_a_broken_body_is_never_completed() {
     let cases = [
         ("0\r\n\r\n", "0\r\n\r\n"),
         ("01;x=y\r\na\r\nA \r\n0123456789\r\n00\r\n\r\n", "1\r\na\r\na\r\n0123456789\r\n0\r\n\r\n"),
@@ -329,58 +327,50 @@ async fn both_paths_reframe_chunks_alike_and_never_complete_a_broken_body() {
     ];
     let head = CHUNKED.replace("\r\n\r\n", "\r\nConnection: close\r\n\r\n");
     for (sent, expected) in cases {
-        for path in PATHS {
-            let (mut client, mut app, _sidecar) = in_flight(&format!("{path}connection: close\r\n")).await;
-            app.write_all(format!("{CHUNKED}{sent}").as_bytes()).await.unwrap();
-            drop(app);
-            assert_eq!(read_all(&mut client).await, format!("{head}{expected}"), "{path:?}, {sent:?}");
-        }
+        let (mut client, mut app, _sidecar) = in_flight("connection: close\r\n").await;
+        app.write_all(format!("{CHUNKED}{sent}").as_bytes()).await.unwrap();
+        drop(app);
+        assert_eq!(read_all(&mut client).await, format!("{head}{expected}"), "{sent:?}");
     }
 }
 
 #[tokio::test]
 async fn events_are_forwarded_one_by_one_and_both_connections_are_reused() {
-    for path in PATHS {
-        let (mut client, mut app, _sidecar) = in_flight(path).await;
-        // The writes end inside a size line, a CRLF and the terminator.
-        for (sent, expected) in [
-            (CHUNKED, "\r\n\r\n"),
-            ("1\r\na\r\n1", "1\r\na\r\n"),
-            ("\r\nb\r", "1\r\nb\r\n"),
-            ("\n1\r\nc\r\n0\r\n", "1\r\nc\r\n"),
-            ("\r\n", "0\r\n\r\n"),
-        ] {
-            app.write_all(sent.as_bytes()).await.unwrap();
-            assert!(read_until(&mut client, expected).await.ends_with(expected), "{path:?}, {sent:?}");
-        }
-        client.write_all(b"GET /next HTTP/1.1\r\nhost: a\r\n\r\n").await.unwrap();
-        assert!(read_head(&mut app).await.contains(" /next "));
+    let (mut client, mut app, _sidecar) = in_flight("").await;
+    // The writes end inside a size line, a CRLF and the terminator.
+    for (sent, expected) in [
+        (CHUNKED, "\r\n\r\n"),
+        ("1\r\na\r\n1", "1\r\na\r\n"),
+        ("\r\nb\r", "1\r\nb\r\n"),
+        ("\n1\r\nc\r\n0\r\n", "1\r\nc\r\n"),
+        ("\r\n", "0\r\n\r\n"),
+    ] {
+        app.write_all(sent.as_bytes()).await.unwrap();
+        assert!(read_until(&mut client, expected).await.ends_with(expected), "{sent:?}");
     }
+    client.write_all(b"GET /next HTTP/1.1\r\nhost: a\r\n\r\n").await.unwrap();
+    assert!(read_head(&mut app).await.contains(" /next "));
 }
 
 #[tokio::test]
 async fn a_client_that_leaves_an_event_stream_cancels_it() {
-    for path in PATHS {
-        let (mut client, mut app, _sidecar) = in_flight(path).await;
-        app.write_all(CHUNKED.as_bytes()).await.unwrap();
-        read_head(&mut client).await;
-        client.set_zero_linger().unwrap();
-        drop(client);
-        assert_eq!(read_all(&mut app).await, "");
-    }
+    let (mut client, mut app, _sidecar) = in_flight("").await;
+    app.write_all(CHUNKED.as_bytes()).await.unwrap();
+    read_head(&mut client).await;
+    client.set_zero_linger().unwrap();
+    drop(client);
+    assert_eq!(read_all(&mut app).await, "");
 }
 
 #[tokio::test]
 async fn connection_close_ends_after_one_complete_response_even_with_a_pipelined_request() {
     for (status, length) in [("200 OK", 0), ("200 OK", 1000), ("200 OK", 20_000), ("304 Not Modified", 0)] {
-        for path in PATHS {
-            let headers = format!("{path}connection: close\r\n\r\nGET /ignored HTTP/1.1\r\nhost: a\r\n");
-            let (mut client, mut app, _sidecar) = in_flight(&headers).await;
-            let (head, body) =
-                (format!("HTTP/1.1 {status}\r\nDate: today\r\nContent-Length: {length}\r\n"), "x".repeat(length));
-            app.write_all(format!("{head}\r\n{body}").as_bytes()).await.unwrap();
-            assert_eq!(read_all(&mut client).await, format!("{head}Connection: close\r\n\r\n{body}"), "{path:?}");
-        }
+        let headers = "connection: close\r\n\r\nGET /ignored HTTP/1.1\r\nhost: a\r\n";
+        let (mut client, mut app, _sidecar) = in_flight(headers).await;
+        let (head, body) =
+            (format!("HTTP/1.1 {status}\r\nDate: today\r\nContent-Length: {length}\r\n"), "x".repeat(length));
+        app.write_all(format!("{head}\r\n{body}").as_bytes()).await.unwrap();
+        assert_eq!(read_all(&mut client).await, format!("{head}Connection: close\r\n\r\n{body}"));
     }
 }
 
