@@ -5,6 +5,7 @@
 //! | ScaledServices and pods | [`cluster`] |
 //! | snapshots of them | [`publish`], [`view`], [`startup`], `holds`, [`doze`] |
 //! | routes for the activator | [`routing`] |
+//! | translating routes on another thread | [`blocking`] |
 //! | service account tokens | [`auth`] |
 //! | readiness announced by sidecars | [`announce`] |
 //! | triggers and resource usage | [`signals`] |
@@ -15,6 +16,7 @@
 
 pub mod announce;
 pub mod auth;
+pub mod blocking;
 pub mod cluster;
 pub mod doze;
 pub mod holds;

@@ -6,6 +6,7 @@ pub(crate) mod knative;
 #[cfg(test)]
 mod tests;
 
+use crate::blocking;
 use crate::cluster::Cluster;
 use crate::cluster::reserved::Reserved;
 use crate::cluster::scaled::Scaled;
@@ -157,12 +158,9 @@ impl Publisher {
         }
         let job = self.job();
         self.publish_endpoints(&job.touched, sender);
-        let translating = tokio::task::spawn_blocking(|| job.run());
-        match self.follow_endpoints_during(translating, sender).await {
-            Ok(translated) => _ = self.finish(translated),
-            Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
-            Err(_shutting_down) => std::future::pending().await,
-        }
+        let translating = blocking::run(|| job.run());
+        let translated = self.follow_endpoints_during(translating, sender).await;
+        self.finish(translated);
     }
 
     /// Publishes changes of endpoints until `work` ends. All changes stay pending for the table.

@@ -23,6 +23,7 @@ use kube_ingress::sources::Sources;
 use kube_ingress::table::{Table, Update};
 use kube_ingress::{ListenerId, Problem, fingerprint};
 use kube_state::context::Context;
+use kube_watch::blocking;
 use serde_json::json;
 use status::Report;
 use std::collections::{HashMap, HashSet};
@@ -56,13 +57,8 @@ pub(super) async fn run(context: Arc<Context>, sources: Arc<Sources>) {
         };
         // This thread also writes the scaled Services' endpoints, which must not wait for a route.
         let shared = sources.clone();
-        let translating = tokio::task::spawn_blocking(move || (table.update(&shared, None), table));
         let mut update;
-        (update, table) = match translating.await {
-            Ok(translated) => translated,
-            Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
-            Err(_shutting_down) => std::future::pending().await,
-        };
+        (update, table) = blocking::run(move || (table.update(&shared, None), table)).await;
         if !context.is_leading() {
             writer = None;
         } else if writer.is_none() || writer_since.elapsed() > REPEAT_EVENTS {
