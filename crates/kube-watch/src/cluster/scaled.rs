@@ -114,7 +114,8 @@ impl Entry for Scaled {
                 revision.bounds.max_scale = revision.bounds.max_scale.max(members);
             }
         }
-        if let Some(members) = members.filter(|_| scaled.status.fixed_members && !scaled.spec.scaling.sets_scale()) {
+        let load_adds_no_pods = scaled.status.fixed_members && !scaled.spec.scaling.sets_scale();
+        if load_adds_no_pods && let Some(members) = members {
             let bounds = &mut scaled.settings.revision.bounds;
             bounds.max_scale = members.max(bounds.min_scale);
         }
