@@ -4,8 +4,8 @@ use super::defaults;
 use crate::context::Context;
 use crate::resolution::Scale;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
-use kube::CustomResourceExt;
 use kube::core::Selector;
+use kube::{CustomResourceExt, Resource};
 use kube_api::cache::{Cache, Entry};
 use kube_api::name::Name;
 use kube_api::resource::Labels;
@@ -100,9 +100,9 @@ fn is_of_knative(object: &Value) -> bool {
 }
 
 fn scaled_service(object: &Value, spec_schema: &Value) -> Result<ScaledService, String> {
-    const API_VERSION: &str = "zeroscale.dev/v1alpha1";
-    if object["apiVersion"].as_str().is_some_and(|version| version != API_VERSION) {
-        return Err(format!("apiVersion: must be {API_VERSION}"));
+    let api_version = ScaledService::api_version(&());
+    if object["apiVersion"].as_str().is_some_and(|version| version != api_version) {
+        return Err(format!("apiVersion: must be {api_version}"));
     }
     match unknown_field(&object["spec"], spec_schema) {
         Some(path) => Err(format!("spec{path}: unknown field")),
