@@ -1,6 +1,7 @@
 //! The status, reason and message of each condition. No I/O.
 
 use super::fallback::Symptoms;
+use super::phase::Steady;
 use super::template::CREATE_WAIT;
 use super::wanted::{self, Wanted};
 use super::{last_start, nodes, outages};
@@ -63,26 +64,30 @@ pub(super) fn ready(inputs: &Inputs<'_>, invalid: Option<&Invalid>, next: &Statu
     if let Some(state) = template_trial(inputs, next) {
         return state;
     }
-    let Some(route) = inputs.scaled.route() else {
-        let message = if inputs.is_dependency {
-            "The workload runs while a service needs it, or its signals ask for it"
-        } else {
-            "Signals scale the workload"
-        };
-        return (True, Reason::Managed, message.to_owned());
-    };
-    if next.path.is_none() {
-        let first = format!("the autoscaler must first reach each of them on port {}", route.activator_port);
-        return (Unknown, Reason::Pending, format!("Waiting for the activators to take over the Service; {first}"));
+    match Steady::of(next) {
+        Steady::NotAdopted | Steady::Worker => {
+            let message = if inputs.is_dependency {
+                "The workload runs while a service needs it, or its signals ask for it"
+            } else {
+                "Signals scale the workload"
+            };
+            (True, Reason::Managed, message.to_owned())
+        }
+        Steady::TakingOver(route) => {
+            let first = format!("the autoscaler must first reach each of them on port {}", route.activator_port);
+            (Unknown, Reason::Pending, format!("Waiting for the activators to take over the Service; {first}"))
+        }
+        Steady::Routed => {
+            let summary = if inputs.scaled.spec.is_scaled_by_keda() {
+                "Requests are held and counted; KEDA scales the workload"
+            } else {
+                "Requests to the Service scale the workload"
+            };
+            let mut parts = vec![summary.to_owned()];
+            parts.extend(checks::adaptations(inputs));
+            (True, Reason::Managed, parts.join("; "))
+        }
     }
-    let summary = if inputs.scaled.spec.is_scaled_by_keda() {
-        "Requests are held and counted; KEDA scales the workload"
-    } else {
-        "Requests to the Service scale the workload"
-    };
-    let mut parts = vec![summary.to_owned()];
-    parts.extend(checks::adaptations(inputs));
-    (True, Reason::Managed, parts.join("; "))
 }
 
 /// Returns the `Ready` condition while a changed template is tried, or once it has failed.

@@ -5,56 +5,23 @@
 use super::conditions::Observed;
 use super::events::{EventReason, publish};
 use super::fallback::Symptoms;
+use super::finalizer::set_finalizer;
+use super::phase::Change;
 use super::plan::{FAST_POLL, PROXY_DELAY, Plan, Write};
 use super::{adopt, overruled, route, saved_selector, slices, status};
-use kube::ResourceExt;
 use kube::runtime::events::EventType;
-use kube_api::names::FINALIZER;
-use kube_api::resource::Invalid;
 use kube_api::resource::condition::Reason;
-use kube_api::resource::spec::ScaledService;
 use kube_api::resource::status::{Binding, Status};
 use kube_state::inputs::{BoundService, Inputs};
 use kube_state::objects::ServiceInfo;
 use kube_state::progress::{Latest, Progress};
 use kube_state::resolution::{Resolution, Resolved};
 use kube_state::{one_copy, stateful};
-use kube_watch::cluster::scaled::Scaled;
 use kube_watch::view::Stall;
-use serde_json::json;
 use std::time::Duration;
 
 /// How long to wait for a ready pod, or for a write to be allowed. A broken workload must not block deletion.
 const WAIT_MAX: Duration = Duration::from_secs(60);
-
-/// Whether the stored binding must change. Until it has, nothing is taken over or scaled, so no object of the user's
-/// changes before the finalizer and the original replicas are stored.
-pub(super) fn is_due(object: &ScaledService, scaled: &Scaled, resolution: &Resolution) -> bool {
-    let Resolution::Valid(new) = resolution else {
-        return must_release(object, scaled, resolution.refusals()) || with_new_selector(scaled, resolution).is_some();
-    };
-    let is_stored = scaled.status.binding.as_ref() == Some(&new.binding)
-        && scaled.status.additional_routes == new.additional_routes;
-    !is_stored || !has_finalizer(object)
-}
-
-/// Whether the binding must end, because the ScaledService is being deleted or one of the `refusals` requires it.
-pub(super) fn must_release(object: &ScaledService, scaled: &Scaled, refusals: &[Invalid]) -> bool {
-    let is_refused =
-        refusals.iter().any(|refusal| matches!(refusal.reason, Reason::Uninstalling | Reason::SelectorMismatch));
-    // The Services in `status.unbound` need the finalizer even without a binding.
-    let has_spare_finalizer = has_finalizer(object) && scaled.status.unbound.is_none();
-    scaled.deleting || (is_refused && (scaled.status.binding.is_some() || has_spare_finalizer))
-}
-
-/// The binding of a refused spec, if its workload has been created anew with another selector.
-fn with_new_selector(scaled: &Scaled, resolution: &Resolution) -> Option<Binding> {
-    let stored = scaled.status.binding.as_ref()?;
-    let scale = resolution
-        .refused_scale()
-        .filter(|scale| scale.target == stored.target && scale.selector != stored.selector)?;
-    Some(Binding { selector: scale.selector.clone(), ..stored.clone() })
-}
 
 pub(super) struct Handover<'a> {
     pub(super) inputs: &'a Inputs<'a>,
@@ -72,21 +39,25 @@ enum Release {
 }
 
 impl Handover<'_> {
-    pub(super) fn plan(&self) -> Plan {
-        let Inputs { object, scaled, .. } = *self.inputs;
+    pub(super) fn plan(&self, change: &Change<'_>) -> Plan {
+        let mut plan = Plan { recheck_after: Some(FAST_POLL), ..Plan::default() };
         if self.waits_for_old_pod() {
-            let writes = route::upkeep(self.inputs, self.latest);
-            return Plan { writes, recheck_after: Some(FAST_POLL), ..Plan::default() };
+            plan.writes.extend(route::upkeep(self.inputs, self.latest));
+            return plan;
         }
-        match self.resolution {
-            Resolution::Valid(new) => self.bind(new),
-            other if must_release(object, scaled, other.refusals()) => self.unbind(),
-            other => {
-                // The only other case in which `is_due` holds is a workload with a new selector.
-                let status = Status { binding: with_new_selector(scaled, other), ..self.inputs.stored_status() };
-                Plan { writes: vec![Write::Status(status.into())], recheck_after: Some(FAST_POLL), ..Plan::default() }
+        match *change {
+            Change::AddingFinalizer => plan.writes.push(set_finalizer(self.inputs.object, true)),
+            Change::Binding(new) => plan.writes.push(store_binding(self.inputs.stored_status(), new)),
+            Change::Rebinding { old, new } => self.rebind(old, new, &mut plan),
+            Change::FollowingSelector { old, selector } => {
+                let binding = Some(Binding { selector: selector.to_owned(), ..old.clone() });
+                plan.writes.push(Write::Status(Status { binding, ..self.inputs.stored_status() }.into()));
             }
+            Change::HandingBack(binding) => return self.hand_back(binding, plan),
+            Change::RemovingFinalizer => return self.remove_finalizer(plan),
+            Change::Released => return Plan::default(),
         }
+        plan
     }
 
     /// Whether restoring the replicas would start a pod beside the one that is stopping.
@@ -97,59 +68,48 @@ impl Handover<'_> {
     }
 
     /// Plans the next step towards storing the new binding. The Services that it drops are handed back first.
-    fn bind(&self, Resolved { binding, additional_routes, .. }: &Resolved) -> Plan {
-        let Inputs { object, scaled, .. } = *self.inputs;
-        let mut plan = Plan { recheck_after: Some(FAST_POLL), ..Plan::default() };
-        if !has_finalizer(object) {
-            plan.writes.push(set_finalizer(object, true));
-            return plan;
+    fn rebind(&self, old: &Binding, new: &Resolved, plan: &mut Plan) {
+        let Resolved { binding, additional_routes, .. } = new;
+        let stays = |name: &str| binding.route.iter().chain(additional_routes).any(|route| route.service == name);
+        let dropped: Vec<_> =
+            self.inputs.services.bound.iter().filter(|service| !stays(&service.info.name.name)).collect();
+        let is_new_service = old.route.is_some() && old.service() != binding.service();
+        let is_new_target = old.target != binding.target;
+        let loses_service = is_new_service || !dropped.is_empty();
+        if loses_service && self.release(old, &dropped, plan) == Release::Waiting {
+            return;
         }
         let mut status = self.inputs.stored_status();
-        if let Some(old) = &scaled.status.binding {
-            let stays = |name: &str| binding.route.iter().chain(additional_routes).any(|route| route.service == name);
-            let dropped: Vec<_> =
-                self.inputs.services.bound.iter().filter(|service| !stays(&service.info.name.name)).collect();
-            let is_new_service = old.route.is_some() && old.service() != binding.service();
-            let loses_service = is_new_service || !dropped.is_empty();
-            if loses_service && self.release(old, &dropped, &mut plan) == Release::Waiting {
-                return plan;
-            }
-            if is_new_service {
-                status.path = None;
-            } else if old.target != binding.target {
-                self.restore_replicas(old, &mut plan);
-            }
+        if is_new_service {
+            status.path = None;
+        } else if is_new_target {
+            self.restore_replicas(old, plan);
         }
-        if status.binding.as_ref().is_some_and(|old| old.target != binding.target) {
+        if is_new_target {
             status.shared_claim = None;
             status.members = None;
             status.fixed_members = false;
         }
-        status.single_replica = one_copy::is_bound_as_single(&status, binding);
-        status.binding = Some(binding.clone());
-        status.additional_routes = additional_routes.clone();
-        plan.writes.push(Write::Status(status.into()));
-        plan
+        plan.writes.push(store_binding(status, new));
     }
 
-    /// Plans the next step towards handing all Services back, and then removing the finalizer.
-    fn unbind(&self) -> Plan {
-        let Inputs { object, scaled, .. } = *self.inputs;
-        if scaled.deleting && !has_finalizer(object) {
-            return Plan::default();
-        }
-        let mut plan = Plan { recheck_after: Some(FAST_POLL), ..Plan::default() };
-        if let Some(old) = &scaled.status.binding {
-            let all: Vec<_> = self.inputs.services.bound.iter().collect();
-            if self.release(old, &all, &mut plan) == Release::Waiting {
-                return plan;
-            }
-            if !scaled.deleting {
+    /// Plans the next step towards handing all Services back. A deleted object then loses its finalizer, and any other
+    /// its binding.
+    fn hand_back(&self, binding: &Binding, mut plan: Plan) -> Plan {
+        let all: Vec<_> = self.inputs.services.bound.iter().collect();
+        match self.release(binding, &all, &mut plan) {
+            Release::Waiting => plan,
+            Release::Complete if self.inputs.scaled.deleting => self.remove_finalizer(plan),
+            Release::Complete => {
                 let status = without_binding(self.inputs.stored_status());
                 plan.writes.push(Write::Status(status.into()));
-                return plan;
+                plan
             }
         }
+    }
+
+    fn remove_finalizer(&self, mut plan: Plan) -> Plan {
+        let Inputs { object, scaled, .. } = *self.inputs;
         // The module `unbound` must hand its Services back before the finalizer goes.
         if scaled.status.unbound.is_some() {
             start_release_timer(&mut plan);
@@ -312,6 +272,13 @@ fn start_release_timer(plan: &mut Plan) {
     plan.remember(|progress, now| progress.releasing_since = progress.releasing_since.or(Some(now)));
 }
 
+fn store_binding(mut status: Status, Resolved { binding, additional_routes, .. }: &Resolved) -> Write {
+    status.single_replica = one_copy::is_bound_as_single(&status, binding);
+    status.binding = Some(binding.clone());
+    status.additional_routes = additional_routes.clone();
+    Write::Status(status.into())
+}
+
 fn without_binding(status: Status) -> Status {
     let Status { observed_generation, uid, conditions, ready_replicas, app_address, defaults, unbound, needs, .. } =
         status;
@@ -337,14 +304,4 @@ fn remove_endpoints(BoundService { info, slices, endpoints, .. }: &BoundService,
         }
     }
     plan.writes.extend(slices::delete(slices));
-}
-
-pub(super) fn has_finalizer(object: &impl ResourceExt) -> bool {
-    object.finalizers().iter().any(|finalizer| finalizer == FINALIZER)
-}
-
-pub(super) fn set_finalizer(object: &ScaledService, present: bool) -> Write {
-    let others = object.finalizers().iter().map(String::as_str).filter(|finalizer| *finalizer != FINALIZER);
-    let finalizers: Vec<&str> = others.chain(present.then_some(FINALIZER)).collect();
-    Write::Finalizers(json!({"metadata": {"resourceVersion": object.resource_version(), "finalizers": finalizers}}))
 }

@@ -7,6 +7,7 @@
 //! A *pass* reconciles one ScaledService (see `reconcile`). It reads `Inputs` from the caches, and `Latest` for the
 //! time and for the `Progress` that earlier passes have left in memory. Functions without I/O turn these into a `Plan`
 //! of writes. A *binding* is the part of the status that names the workload and the Service that we have taken over.
+//! The service's `Phase` decides which steps a pass has. `docs/internals/controller.md` has the diagram.
 
 mod adopt;
 mod adopted_pods;
@@ -17,6 +18,7 @@ mod endpoints;
 mod events;
 mod execute;
 mod fallback;
+mod finalizer;
 mod handover;
 mod ingress;
 mod last_start;
@@ -28,6 +30,7 @@ mod orphans;
 pub mod outages;
 mod outside;
 mod overruled;
+mod phase;
 mod plan;
 mod policy_copies;
 mod probes;

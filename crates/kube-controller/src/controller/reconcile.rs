@@ -12,7 +12,9 @@
 use super::conditions::Observed;
 use super::execute::{execute, try_each};
 use super::fallback::{self, Symptoms};
-use super::handover::{self, Handover};
+use super::finalizer::has_finalizer;
+use super::handover::Handover;
+use super::phase::{self, Change, Phase, Steady};
 use super::plan::Plan;
 use super::{creation, endpoints, nodes, outside, probes, profile, replicas, route, status, unbound};
 use k8s_openapi::api::core::v1::Event;
@@ -42,11 +44,11 @@ pub(super) async fn reconcile(object: &ScaledService, context: &Context) -> kube
     if has_changed_object {
         return unbound;
     }
-    if handover::is_due(object, scaled, resolution) {
-        return hand_over(context, inputs, resolution).await;
-    }
-    // After a bad edit the last valid binding keeps the service running.
-    let routing = route_services(context, inputs).await;
+    let phase = match Phase::of(object, scaled, resolution) {
+        Phase::Changing(change) => return hand_over(context, inputs, resolution, &change).await,
+        Phase::Steady(phase) => phase,
+    };
+    let routing = route_services(context, inputs, phase).await;
     // A failure to route must not keep held requests from getting their pods.
     let needs_replicas = !scaled.spec.is_scaled_by_keda();
     let (replicas, scaling) = match read_replicas(context, scaled, resolution, needs_replicas).await {
@@ -81,25 +83,29 @@ pub(super) async fn reconcile(object: &ScaledService, context: &Context) -> kube
 pub(super) async fn sweep(object: &ScaledService, context: &Context) -> kube::Result<bool> {
     let scaled = &Scaled::new(name_of(object), object.clone(), None);
     let is_observed = object.status.as_ref().is_some_and(|status| status.observed_generation == scaled.generation);
-    // The status has a path once the Service is taken over, so a mismatch means that a handover is unfinished.
-    let is_route_settled = scaled.route().is_some() == scaled.status.path.is_some();
-    if !is_observed || !is_route_settled || scaled.status.unbound.is_some() {
+    let phase = Steady::of(&scaled.status);
+    if !is_observed || matches!(phase, Steady::TakingOver(_)) || scaled.status.unbound.is_some() {
         return Ok(false);
     }
     let refusals = refusals::check(context, scaled).err().unwrap_or_default();
-    if handover::must_release(object, scaled, &refusals) {
+    if phase::release(object, scaled, &refusals).is_some() {
         return Ok(false);
     }
     let inputs = &read::inputs(context, object, scaled);
-    Ok(route_services(context, inputs).await?.path == scaled.status.path)
+    Ok(route_services(context, inputs, phase).await?.path == scaled.status.path)
 }
 
-async fn hand_over(context: &Context, inputs: &Inputs<'_>, resolution: &Resolution) -> kube::Result<Plan> {
+async fn hand_over(
+    context: &Context,
+    inputs: &Inputs<'_>,
+    resolution: &Resolution,
+    change: &Change<'_>,
+) -> kube::Result<Plan> {
     let name = &inputs.scaled.name;
-    let needs_replicas = handover::has_finalizer(inputs.object);
+    let needs_replicas = has_finalizer(inputs.object);
     let (replicas, result) = match read_replicas(context, inputs.scaled, resolution, needs_replicas).await {
         Ok(replicas) => {
-            let plan = Handover { inputs, latest: &context.latest(name), resolution, replicas }.plan();
+            let plan = Handover { inputs, latest: &context.latest(name), resolution, replicas }.plan(change);
             (replicas, execute(context, inputs, plan).await)
         }
         Err(error) => (None, Err(error)),
@@ -116,8 +122,8 @@ async fn hand_over(context: &Context, inputs: &Inputs<'_>, resolution: &Resoluti
     result
 }
 
-async fn route_services(context: &Context, inputs: &Inputs<'_>) -> kube::Result<Plan> {
-    run_with_probe(context, inputs, |latest, probe_passed| route::plan(inputs, latest, probe_passed)).await
+async fn route_services(context: &Context, inputs: &Inputs<'_>, phase: Steady<'_>) -> kube::Result<Plan> {
+    run_with_probe(context, inputs, |latest, probe_passed| route::plan(inputs, latest, phase, probe_passed)).await
 }
 
 async fn scale_workload(context: &Context, inputs: &Inputs<'_>, replicas: Option<i64>) -> kube::Result<Plan> {

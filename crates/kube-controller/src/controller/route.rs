@@ -1,5 +1,6 @@
 //! Plans where a workload's Services lead. No I/O.
 
+use super::phase::Steady;
 use super::plan::{PROXY_DELAY, Plan, Write};
 use super::slices::Destination;
 use super::{adopt, endpoints, saved_selector, slices};
@@ -13,12 +14,14 @@ use std::sync::Arc;
 
 /// Points the Services at the activators or the pods. `probe_passed` says whether a probe has just reached every
 /// activator.
-pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, probe_passed: bool) -> Plan {
+pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, phase: Steady<'_>, probe_passed: bool) -> Plan {
     let scaled = inputs.scaled;
     let mut plan = Plan::default();
-    if scaled.route().is_none() {
-        return plan;
-    }
+    let is_routed = match phase {
+        Steady::NotAdopted | Steady::Worker => return plan,
+        Steady::TakingOver(_) => false,
+        Steady::Routed => true,
+    };
     plan.remember(|progress, _| {
         // The time on the activator path starts over, unless this plan gets far enough to restore `proxied_since`.
         progress.proxied_since = None;
@@ -27,9 +30,8 @@ pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, probe_passed: bool) -> 
         progress.released_since = None;
     });
 
-    let status_has_path = scaled.status.path.is_some();
     // The activators learn from the status which pods they may use, so the first takeover waits for that status.
-    let awaits_status = !status_has_path && inputs.narrow_selector() != scaled.status.service_selector.as_ref();
+    let awaits_status = !is_routed && inputs.narrow_selector() != scaled.status.service_selector.as_ref();
     // A new port is closed until the activators listen on it and its NetworkPolicy is in force.
     let ports: Vec<_> = scaled.routes().map(|route| route.activator_port).collect();
     let known_ports = open_ports(inputs, latest);
@@ -63,7 +65,7 @@ pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, probe_passed: bool) -> 
     // The first path makes the service `Ready`, and a client that has waited for that expects it to work at once.
     let is_in_force =
         path == RequestPath::Direct || proxied_since.is_some_and(|since| latest.now - since >= PROXY_DELAY);
-    if status_has_path || (is_taken_over && is_in_force) {
+    if is_routed || (is_taken_over && is_in_force) {
         plan.path = Some(path);
     }
     plan.writes.extend(takeover);

@@ -6,7 +6,7 @@
 //!
 //! Apart from that, a spec that has never been valid changes neither its workload nor its Services.
 
-use super::handover::{has_finalizer, set_finalizer};
+use super::finalizer::{has_finalizer, set_finalizer};
 use super::plan::{FAST_POLL, Plan, Write};
 use super::{adopt, endpoints, slices};
 use kube_api::resource::condition::Reason;

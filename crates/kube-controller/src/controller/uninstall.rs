@@ -1,7 +1,7 @@
 //! The chart's pre-delete hook. The controller hands every workload back while the hook's pod runs,
 //! so the hook itself only waits, and needs no right to write.
 
-use super::handover;
+use super::finalizer::has_finalizer;
 use futures::future::BoxFuture;
 use kube::Api;
 use kube::api::ListParams;
@@ -30,8 +30,7 @@ pub fn await_release() -> BoxFuture<'static, Result<(), String>> {
                 Err(error) if code(&error) == Some(404) => return Ok(()),
                 Err(error) => format!("cannot list the ScaledServices: {}", message(&error)),
                 Ok(all) => {
-                    let held: Vec<_> =
-                        all.iter().filter(|object| handover::has_finalizer(*object)).map(name_of).collect();
+                    let held: Vec<_> = all.iter().filter(|object| has_finalizer(*object)).map(name_of).collect();
                     if held.is_empty() {
                         return Ok(());
                     }

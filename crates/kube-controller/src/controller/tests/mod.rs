@@ -21,6 +21,7 @@ mod nodes;
 mod one_copy;
 mod outages;
 mod outside;
+mod phases;
 mod releases;
 mod restores;
 mod safety;
@@ -32,7 +33,8 @@ mod vendors;
 
 use super::conditions::Observed;
 use super::fallback::{self, Symptoms};
-use super::handover::{self, Handover};
+use super::handover::Handover;
+use super::phase::Phase;
 use super::plan::{Plan, Write};
 use super::{creation, endpoints, replicas, route, status};
 use k8s_openapi::api::discovery::v1::Endpoint;
@@ -325,16 +327,20 @@ impl Model {
         };
         let inputs = &self.inputs(object, scaled);
         let replicas = scaled.status.binding.as_ref().map(|_| self.replicas);
-        if handover::is_due(object, scaled, resolution) {
-            let result = self.carry_out(|latest, _| Handover { inputs, latest, resolution, replicas }.plan());
-            if result.is_err() && self.failing.1 == 403 {
-                let latest = &self.latest();
-                let writes = Handover { inputs, latest, resolution, replicas }.after_failure("denied");
-                writes.into_iter().for_each(|write| _ = self.write(write, latest.now));
+        let phase = match Phase::of(object, scaled, resolution) {
+            Phase::Steady(phase) => phase,
+            Phase::Changing(change) => {
+                let result =
+                    self.carry_out(|latest, _| Handover { inputs, latest, resolution, replicas }.plan(&change));
+                if result.is_err() && self.failing.1 == 403 {
+                    let latest = &self.latest();
+                    let writes = Handover { inputs, latest, resolution, replicas }.after_failure("denied");
+                    writes.into_iter().for_each(|write| _ = self.write(write, latest.now));
+                }
+                return Ok(());
             }
-            return Ok(());
-        }
-        let routing = self.carry_out(|latest, probe_passed| route::plan(inputs, latest, probe_passed));
+        };
+        let routing = self.carry_out(|latest, probe_passed| route::plan(inputs, latest, phase, probe_passed));
         self.carry_out(|latest, _| super::outside::plan(latest, replicas))?;
         let scaling = self.carry_out(|latest, probe_passed| replicas::plan(inputs, latest, replicas, probe_passed));
         let replica_failure = inputs.workload.info.as_ref().unwrap().replica_failure.clone();

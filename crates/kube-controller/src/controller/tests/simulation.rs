@@ -405,11 +405,14 @@ impl Simulation {
         if self.carry_out(inputs, |_| unbound::plan(inputs, resolution)).recheck_after.is_some() {
             return;
         }
-        if handover::is_due(object, scaled, resolution) {
-            self.carry_out(inputs, |latest| Handover { inputs, latest, resolution, replicas }.plan());
-            return;
-        }
-        let routing = self.carry_out(inputs, |latest| route::plan(inputs, latest, true));
+        let phase = match Phase::of(object, scaled, resolution) {
+            Phase::Steady(phase) => phase,
+            Phase::Changing(change) => {
+                self.carry_out(inputs, |latest| Handover { inputs, latest, resolution, replicas }.plan(&change));
+                return;
+            }
+        };
+        let routing = self.carry_out(inputs, |latest| route::plan(inputs, latest, phase, true));
         self.carry_out(inputs, |latest| outside::plan(latest, replicas));
         let scaling = self.carry_out(inputs, |latest| replicas::plan(inputs, latest, replicas, true));
         let symptoms = &Symptoms::default();
