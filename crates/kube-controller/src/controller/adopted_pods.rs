@@ -62,19 +62,19 @@ fn is_settled(inputs: &Inputs<'_>, latest: &Latest, pods: &[&Arc<PodInfo>]) -> b
 /// Remembers since when the number of adopted pods is unchanged.
 pub(super) fn remember_count(inputs: &Inputs<'_>, latest: &Latest, plan: &mut Plan) {
     let Some(adopted) = next(inputs, latest) else { return };
-    let pods = inputs.adopted_pods(Some(&adopted));
-    let count = pods.len();
+    let count = inputs.adopted_pods(Some(&adopted)).len();
     plan.remember(move |progress, now| {
         if progress.adopted.is_none_or(|(earlier_count, _)| earlier_count != count) {
             progress.adopted = Some((count, now));
         }
     });
-    // No watch reports that the stable window or `PROXY_DELAY` has passed, so we poll.
-    if !is_settled(inputs, latest, &pods)
-        || inputs.pods.live().any(|pod| pod.is_serving() && !is_known_as_ready(latest, pod))
-    {
-        plan.recheck_after = Some(SLOW_POLL);
-    }
+}
+
+/// No watch reports that the stable window or `PROXY_DELAY` has passed, so we poll.
+pub(super) fn recheck_after(inputs: &Inputs<'_>, latest: &Latest) -> Option<Duration> {
+    let pods = inputs.adopted_pods(Some(&next(inputs, latest)?));
+    let has_new_pod = inputs.pods.live().any(|pod| pod.is_serving() && !is_known_as_ready(latest, pod));
+    (!is_settled(inputs, latest, &pods) || has_new_pod).then_some(SLOW_POLL)
 }
 
 /// Whether the pod has been ready for long enough that its ReplicaSet knows. Until then a scale-in would remove this

@@ -20,12 +20,12 @@ use std::time::Instant;
 /// so that requests can finish, but such a pod gets no requests.
 const UNUSED_POD_GRACE_SECONDS: u32 = 30;
 
-/// Carries out the writes in order, and returns the plan without them. Stops at the first failure, except that of an
+/// Carries out the writes in order, and returns the plan's outcome. Stops at the first failure, except that of an
 /// Event or a deletion cost.
-pub(super) async fn execute(context: &Context, inputs: &Inputs<'_>, mut plan: Plan) -> kube::Result<Plan> {
+pub(super) async fn execute<T>(context: &Context, inputs: &Inputs<'_>, plan: Plan<T>) -> kube::Result<T> {
     let Inputs { object, scaled, .. } = *inputs;
     let name = &scaled.name;
-    for write in std::mem::take(&mut plan.writes) {
+    for write in plan.writes {
         match write {
             Write::Finalizers(patch) => context.patch::<ScaledService>(name, patch).await?,
             Write::Status(status) => {
@@ -63,13 +63,13 @@ pub(super) async fn execute(context: &Context, inputs: &Inputs<'_>, mut plan: Pl
             Write::Progress(update) => context.progress(name, |progress| update(progress, Instant::now())),
         }
     }
-    Ok(plan)
+    Ok(plan.outcome)
 }
 
 /// Carries out each write whatever became of the one before.
 pub(super) async fn try_each(context: &Context, inputs: &Inputs<'_>, writes: Vec<Write>) {
     for write in writes {
-        if let Err(error) = execute(context, inputs, Plan { writes: vec![write], ..Plan::default() }).await
+        if let Err(error) = execute(context, inputs, Plan::of(vec![write])).await
             && code(&error) != Some(409)
         {
             tracing::warn!(service = %inputs.scaled.name, error = message(&error), "a write failed and is skipped");

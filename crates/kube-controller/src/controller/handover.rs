@@ -7,8 +7,8 @@ use super::events::{EventReason, publish};
 use super::fallback::Symptoms;
 use super::finalizer::set_finalizer;
 use super::phase::Change;
-use super::plan::{FAST_POLL, PROXY_DELAY, Plan, Write};
-use super::{adopt, overruled, route, saved_selector, slices, status};
+use super::plan::{PROXY_DELAY, Pass, Plan, Write};
+use super::{adopt, overruled, report, route, saved_selector, slices};
 use kube::runtime::events::EventType;
 use kube_api::resource::condition::Reason;
 use kube_api::resource::status::{Binding, Status};
@@ -39,11 +39,11 @@ enum Release {
 }
 
 impl Handover<'_> {
-    pub(super) fn plan(&self, change: &Change<'_>) -> Plan {
-        let mut plan = Plan { recheck_after: Some(FAST_POLL), ..Plan::default() };
+    pub(super) fn plan(&self, change: &Change<'_>) -> Plan<Pass> {
+        let mut plan = Plan::default();
         if self.waits_for_old_pod() {
             plan.writes.extend(route::upkeep(self.inputs, self.latest));
-            return plan;
+            return plan.ends_in(Pass::Continues);
         }
         match *change {
             Change::AddingFinalizer => plan.writes.push(set_finalizer(self.inputs.object, true)),
@@ -55,9 +55,9 @@ impl Handover<'_> {
             }
             Change::HandingBack(binding) => return self.hand_back(binding, plan),
             Change::RemovingFinalizer => return self.remove_finalizer(plan),
-            Change::Released => return Plan::default(),
+            Change::Released => return plan.ends_in(Pass::Released),
         }
-        plan
+        plan.ends_in(Pass::Continues)
     }
 
     /// Whether restoring the replicas would start a pod beside the one that is stopping.
@@ -95,30 +95,30 @@ impl Handover<'_> {
 
     /// Plans the next step towards handing all Services back. A deleted object then loses its finalizer, and any other
     /// its binding.
-    fn hand_back(&self, binding: &Binding, mut plan: Plan) -> Plan {
+    fn hand_back(&self, binding: &Binding, mut plan: Plan) -> Plan<Pass> {
         let all: Vec<_> = self.inputs.services.bound.iter().collect();
         match self.release(binding, &all, &mut plan) {
-            Release::Waiting => plan,
+            Release::Waiting => plan.ends_in(Pass::Continues),
             Release::Complete if self.inputs.scaled.deleting => self.remove_finalizer(plan),
             Release::Complete => {
                 let status = without_binding(self.inputs.stored_status());
                 plan.writes.push(Write::Status(status.into()));
-                plan
+                plan.ends_in(Pass::Continues)
             }
         }
     }
 
-    fn remove_finalizer(&self, mut plan: Plan) -> Plan {
+    fn remove_finalizer(&self, mut plan: Plan) -> Plan<Pass> {
         let Inputs { object, scaled, .. } = *self.inputs;
         // The module `unbound` must hand its Services back before the finalizer goes.
         if scaled.status.unbound.is_some() {
             start_release_timer(&mut plan);
             if self.has_time_left() {
-                return plan;
+                return plan.ends_in(Pass::Continues);
             }
         }
         plan.writes.push(set_finalizer(object, false));
-        Plan { recheck_after: None, ..plan }
+        plan.ends_in(Pass::Released)
     }
 
     /// Hands `services` back without dropping a request. It restores the replicas, then the selectors, and deletes our
@@ -248,7 +248,7 @@ impl Handover<'_> {
         let Handover { inputs, latest, replicas, .. } = *self;
         if !inputs.scaled.deleting || self.has_time_left() {
             let observed = Observed { inputs, latest, replicas, symptoms: &Symptoms::default() };
-            let mut plan = Plan { writes: status::handover_failed(observed, error), ..Plan::default() };
+            let mut plan = Plan::of(report::handover_failed(observed, error));
             plan.writes.extend(route::upkeep(inputs, latest));
             if inputs.scaled.deleting {
                 start_release_timer(&mut plan);

@@ -5,7 +5,7 @@ use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::runtime::events::Event;
 use kube_api::name::Name;
 use kube_api::resource::condition::Reason;
-use kube_api::resource::status::{RequestPath, Status};
+use kube_api::resource::status::Status;
 use kube_state::progress::Progress;
 use serde_json::Value;
 use std::time::{Duration, Instant};
@@ -17,18 +17,23 @@ pub(super) const FAST_POLL: Duration = Duration::from_secs(1);
 /// How long a change of EndpointSlices takes to come into force. kube-proxy applies changes once a second.
 pub(super) const PROXY_DELAY: Duration = Duration::from_secs(2);
 
-#[derive(Default)]
-pub(super) struct Plan {
+/// The writes of one step, and what the step has achieved once all of them have succeeded.
+pub(super) struct Plan<T = ()> {
     /// In order. Each is safe only if those before it have succeeded.
     pub(super) writes: Vec<Write>,
-    /// Where the Service leads after the writes. `None` until it has been taken over.
-    pub(super) path: Option<RequestPath>,
-    /// The plan would go further if a probe passed.
-    pub(super) needs_probe: bool,
-    /// The longest time until the next pass.
-    pub(super) recheck_after: Option<Duration>,
-    /// The reason of `Ready=False`. Not every cause is watched, so the object must be checked again.
-    pub(super) refusal: Option<Reason>,
+    pub(super) outcome: T,
+}
+
+/// How a pass has ended, unless it has failed. `recheck_after` is the longest time until the next one.
+pub(super) enum Pass {
+    /// It has made one step of a change, or waits for one. The next pass follows within [`FAST_POLL`].
+    Continues,
+    /// The object no longer has our finalizer.
+    Released,
+    /// The status is current, and reports no refusal.
+    Accepted { recheck_after: Option<Duration> },
+    /// The status reports this refusal. Not every cause is watched, so the object must be checked again.
+    Refused { reason: Reason, recheck_after: Option<Duration> },
 }
 
 /// A `Value` is a merge patch.
@@ -54,7 +59,21 @@ pub(super) enum Write {
 
 type Update = dyn FnOnce(&mut Progress, Instant) + Send + Sync;
 
+impl Default for Plan {
+    fn default() -> Plan {
+        Plan::of(Vec::new())
+    }
+}
+
 impl Plan {
+    pub(super) fn of(writes: Vec<Write>) -> Plan {
+        Plan { writes, outcome: () }
+    }
+
+    pub(super) fn ends_in<T>(self, outcome: T) -> Plan<T> {
+        Plan { writes: self.writes, outcome }
+    }
+
     /// Changes the service's progress in memory, once the writes so far have succeeded.
     pub(super) fn remember(&mut self, update: impl FnOnce(&mut Progress, Instant) + Send + Sync + 'static) {
         self.writes.push(Write::Progress(Box::new(update)));

@@ -1,10 +1,9 @@
 //! One pass over one ScaledService.
 //!
-//! A pass first routes the Services that a refused spec would leave without endpoints (`unbound`). If the binding must
-//! change, the rest of the pass is a `handover`. Otherwise its steps are `route`, `replicas`, `fallback`, `nodes`
-//! and `status`. Each step is planned after the one before has been written or has failed, so that the
-//! replicas follow the latest order and the real path. A plan writes only what differs, and every write triggers the
-//! next pass.
+//! A pass first routes the Services that a refused spec would leave without endpoints (`unbound`). The rest depends on
+//! the [`Phase`]: it is one step of a `handover`, or else `route`, `replicas`, `fallback`, `nodes` and `report`. Each
+//! step is planned after the one before has been written or has failed, so that the replicas follow the latest order
+//! and the real path. A plan writes only what differs, and every write triggers the next pass.
 //!
 //! A pass resolves the spec and reads its inputs from the caches once. A plan is a pure function that returns writes.
 //! It gets the latest order and timers anew, and what it needs of an earlier step as an argument.
@@ -15,8 +14,12 @@ use super::fallback::{self, Symptoms};
 use super::finalizer::has_finalizer;
 use super::handover::Handover;
 use super::phase::{self, Change, Phase, Steady};
-use super::plan::Plan;
-use super::{creation, endpoints, nodes, outside, probes, profile, replicas, route, status, unbound};
+use super::plan::{Pass, Plan};
+use super::replicas::{self, Scaling};
+use super::report::{self, Steps};
+use super::route::{self, Routing};
+use super::unbound::{self, Object};
+use super::{creation, endpoints, nodes, outside, probes, profile};
 use k8s_openapi::api::core::v1::Event;
 use kube::api::ListParams;
 use kube_api::cache::Entry;
@@ -31,23 +34,56 @@ use kube_state::resolution::Resolution;
 use kube_state::{bind, read, refusals, subresource};
 use kube_watch::cluster::scaled::Scaled;
 
-/// Runs one pass, and returns the last plan that was carried out.
-pub(super) async fn reconcile(object: &ScaledService, context: &Context) -> kube::Result<Plan> {
+/// How a sweep has ended, unless it has failed.
+pub(super) enum Sweep {
+    Done,
+    NeedsPass,
+}
+
+/// Runs one pass.
+pub(super) async fn reconcile(object: &ScaledService, context: &Context) -> kube::Result<Pass> {
     let scaled = &Scaled::new(name_of(object), object.clone(), None);
-    let name = &scaled.name;
     let resolution = &bind::resolve(context, scaled).await?;
     let inputs = &read::inputs(context, object, scaled);
-    // A failed step does not stop the later ones. Its result is kept for `status::plan`.
-    let unbound = execute(context, inputs, unbound::plan(inputs, resolution)).await;
-    // `unbound::plan` sets `recheck_after` only if it writes the ScaledService, which makes `inputs` out of date.
-    let has_changed_object = unbound.as_ref().is_ok_and(|plan| plan.recheck_after.is_some());
-    if has_changed_object {
-        return unbound;
-    }
-    let phase = match Phase::of(object, scaled, resolution) {
-        Phase::Changing(change) => return hand_over(context, inputs, resolution, &change).await,
-        Phase::Steady(phase) => phase,
+    let unbound = match execute(context, inputs, unbound::plan(inputs, resolution)).await {
+        Ok(Object::Changed) => return Ok(Pass::Continues),
+        Ok(Object::Unchanged) => Ok(()),
+        Err(error) => Err(error),
     };
+    match Phase::of(object, scaled, resolution) {
+        Phase::Changing(change) => hand_over(context, inputs, resolution, &change).await,
+        Phase::Steady(phase) => maintain(context, inputs, resolution, phase, unbound).await,
+    }
+}
+
+/// Rewrites only the routes, and reads nothing from the API server.
+pub(super) async fn sweep(object: &ScaledService, context: &Context) -> kube::Result<Sweep> {
+    let scaled = &Scaled::new(name_of(object), object.clone(), None);
+    let is_observed = object.status.as_ref().is_some_and(|status| status.observed_generation == scaled.generation);
+    let phase = Steady::of(&scaled.status);
+    if !is_observed || matches!(phase, Steady::TakingOver(_)) || scaled.status.unbound.is_some() {
+        return Ok(Sweep::NeedsPass);
+    }
+    let refusals = refusals::check(context, scaled).err().unwrap_or_default();
+    if phase::release(object, scaled, &refusals).is_some() {
+        return Ok(Sweep::NeedsPass);
+    }
+    let inputs = &read::inputs(context, object, scaled);
+    let routing = route_services(context, inputs, phase).await?;
+    let stored_path = scaled.status.path;
+    Ok(if routing.path(stored_path) == stored_path { Sweep::Done } else { Sweep::NeedsPass })
+}
+
+/// Runs the steps of a steady phase. `unbound` is the result of the step before them.
+async fn maintain(
+    context: &Context,
+    inputs: &Inputs<'_>,
+    resolution: &Resolution,
+    phase: Steady<'_>,
+    unbound: kube::Result<()>,
+) -> kube::Result<Pass> {
+    let scaled = inputs.scaled;
+    let name = &scaled.name;
     let routing = route_services(context, inputs, phase).await;
     // A failure to route must not keep held requests from getting their pods.
     let needs_replicas = !scaled.spec.is_scaled_by_keda();
@@ -58,17 +94,13 @@ pub(super) async fn reconcile(object: &ScaledService, context: &Context) -> kube
     let replica_failure = replica_failure(context, inputs, replicas).await;
     let listening = probes::listening(inputs, &context.latest(name)).await;
     let symptoms = &Symptoms { replica_failure, listening };
-    let falling_back = execute(context, inputs, fallback::plan(inputs, &context.latest(name), symptoms)).await;
+    let fallback = execute(context, inputs, fallback::plan(inputs, &context.latest(name), symptoms)).await;
     let latest = &context.latest(name);
-    let replacing = execute(context, inputs, nodes::plan(inputs, latest)).await;
+    let nodes = execute(context, inputs, nodes::plan(inputs, latest)).await;
+
     let observed = Observed { inputs, latest, replicas, symptoms };
-    // `status::plan` takes the first error, that of `routing` before these, and reports it or fails the pass.
-    let scaling_or_error = match unbound.err().or(falling_back.err()).or(replacing.err()) {
-        Some(error) => Err(error),
-        None => scaling,
-    };
-    let plan = status::plan(observed, resolution, routing, scaling_or_error)?;
-    let plan = execute(context, inputs, plan).await?;
+    let plan = report::plan(observed, resolution, Steps { unbound, routing, scaling, fallback, nodes })?;
+    let pass = execute(context, inputs, plan).await?;
     // No request depends on the Endpoints or the profile, so their failures do not fail the pass.
     try_each(context, inputs, endpoints::writes(inputs)).await;
     if let Some(patch) = profile::patch(inputs, latest)
@@ -76,23 +108,7 @@ pub(super) async fn reconcile(object: &ScaledService, context: &Context) -> kube
     {
         tracing::warn!(service = %name, error = message(&error), "cannot store the profile");
     }
-    Ok(plan)
-}
-
-/// Rewrites only the routes, and reads nothing from the API server. Returns false if a pass is needed.
-pub(super) async fn sweep(object: &ScaledService, context: &Context) -> kube::Result<bool> {
-    let scaled = &Scaled::new(name_of(object), object.clone(), None);
-    let is_observed = object.status.as_ref().is_some_and(|status| status.observed_generation == scaled.generation);
-    let phase = Steady::of(&scaled.status);
-    if !is_observed || matches!(phase, Steady::TakingOver(_)) || scaled.status.unbound.is_some() {
-        return Ok(false);
-    }
-    let refusals = refusals::check(context, scaled).err().unwrap_or_default();
-    if phase::release(object, scaled, &refusals).is_some() {
-        return Ok(false);
-    }
-    let inputs = &read::inputs(context, object, scaled);
-    Ok(route_services(context, inputs, phase).await?.path == scaled.status.path)
+    Ok(pass)
 }
 
 async fn hand_over(
@@ -100,7 +116,7 @@ async fn hand_over(
     inputs: &Inputs<'_>,
     resolution: &Resolution,
     change: &Change<'_>,
-) -> kube::Result<Plan> {
+) -> kube::Result<Pass> {
     let name = &inputs.scaled.name;
     let needs_replicas = has_finalizer(inputs.object);
     let (replicas, result) = match read_replicas(context, inputs.scaled, resolution, needs_replicas).await {
@@ -122,25 +138,28 @@ async fn hand_over(
     result
 }
 
-async fn route_services(context: &Context, inputs: &Inputs<'_>, phase: Steady<'_>) -> kube::Result<Plan> {
-    run_with_probe(context, inputs, |latest, probe_passed| route::plan(inputs, latest, phase, probe_passed)).await
+async fn route_services(context: &Context, inputs: &Inputs<'_>, phase: Steady<'_>) -> kube::Result<Routing> {
+    let planner = |latest: &Latest, probe_passed| route::plan(inputs, latest, phase, probe_passed);
+    run_with_probe(context, inputs, planner, Routing::AwaitsProbe).await
 }
 
-async fn scale_workload(context: &Context, inputs: &Inputs<'_>, replicas: Option<i64>) -> kube::Result<Plan> {
+async fn scale_workload(context: &Context, inputs: &Inputs<'_>, replicas: Option<i64>) -> kube::Result<Scaling> {
     execute(context, inputs, outside::plan(&context.latest(&inputs.scaled.name), replicas)).await?;
-    run_with_probe(context, inputs, |latest, probe_passed| replicas::plan(inputs, latest, replicas, probe_passed)).await
+    let planner = |latest: &Latest, probe_passed| replicas::plan(inputs, latest, replicas, probe_passed);
+    run_with_probe(context, inputs, planner, Scaling::AwaitsProbe).await
 }
 
-/// Makes a plan and carries it out. If the plan asks for a probe of the activators and the probe succeeds, `planner` is
-/// called again with `true`, and its second plan is carried out instead.
-async fn run_with_probe(
+/// Makes a plan and carries it out. If the plan ends in `awaits_probe` and a probe of the activators succeeds,
+/// `planner` is called again with `true`, and its second plan is carried out instead.
+async fn run_with_probe<T: PartialEq>(
     context: &Context,
     inputs: &Inputs<'_>,
-    planner: impl Fn(&Latest, bool) -> Plan,
-) -> kube::Result<Plan> {
+    planner: impl Fn(&Latest, bool) -> Plan<T>,
+    awaits_probe: T,
+) -> kube::Result<T> {
     let name = &inputs.scaled.name;
     let mut plan = planner(&context.latest(name), false);
-    if plan.needs_probe && probes::activators_listen(inputs).await {
+    if plan.outcome == awaits_probe && probes::activators_listen(inputs).await {
         plan = planner(&context.latest(name), true);
     }
     execute(context, inputs, plan).await

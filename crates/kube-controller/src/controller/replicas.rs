@@ -11,40 +11,67 @@ use kube_state::progress::Latest;
 use kube_watch::cluster::pod::IDLE_COST;
 use std::time::Duration;
 
+/// What has become of the replicas.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Scaling {
+    /// Nothing is left to write, but the wanted replicas may change after this time without any event.
+    Done { recheck_after: Option<Duration> },
+    /// The first pod waits for a dependency to be ready, or for an old pod to stop.
+    AwaitsOtherPods,
+    /// The last pod stays for this long, while traffic moves to the activators.
+    AwaitsGrace(Duration),
+    /// The last pod stays until a probe has reached the activators.
+    AwaitsProbe,
+}
+
+impl Scaling {
+    pub(super) fn recheck_after(self) -> Option<Duration> {
+        match self {
+            Scaling::Done { recheck_after } => recheck_after,
+            // The watches report the other pods, so the poll only has to find a dependency whose start times out.
+            Scaling::AwaitsOtherPods => Some(SLOW_POLL),
+            Scaling::AwaitsGrace(left) => Some(left),
+            Scaling::AwaitsProbe => Some(SLOW_POLL),
+        }
+    }
+}
+
 /// Writes the wanted replicas. The autoscaler decides that a service is idle, but the step
 /// to zero is taken here, where it is known whether requests really reach an activator.
 ///
 /// `replicas` are the current ones, or `None` if the workload does not exist. `probe_passed` says that a probe has just
-/// reached the activators. A plan asks for that probe with `needs_probe`.
-pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, replicas: Option<i64>, probe_passed: bool) -> Plan {
+/// reached the activators.
+pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, replicas: Option<i64>, probe_passed: bool) -> Plan<Scaling> {
     let scaled = inputs.scaled;
     let mut plan = Plan::default();
     adopted_pods::remember_count(inputs, latest, &mut plan);
+    let adopted_pods_poll = adopted_pods::recheck_after(inputs, latest);
     if scaled.spec.is_scaled_by_keda() {
-        return plan;
+        return plan.ends_in(Scaling::Done { recheck_after: adopted_pods_poll });
     }
-    plan.recheck_after = [plan.recheck_after, outside::time_left(inputs, latest)].into_iter().flatten().min();
-    let Some(current) = replicas else { return plan };
+    let recheck_after = [adopted_pods_poll, outside::time_left(inputs, latest)].into_iter().flatten().min();
+    let done = Scaling::Done { recheck_after };
+    let Some(current) = replicas else { return plan.ends_in(done) };
     share_ownership(inputs, latest, current, &mut plan);
-    let Some(Wanted { replicas: wanted, .. }) = wanted::replicas(inputs, latest, replicas) else { return plan };
+    let Some(Wanted { replicas: wanted, .. }) = wanted::replicas(inputs, latest, replicas) else {
+        return plan.ends_in(done);
+    };
     if wanted == current {
         settle(inputs, latest, wanted, &mut plan);
-        return plan;
+        return plan.ends_in(done);
     }
     if current == 0 && (inputs.startup.is_held() || one_copy::old_pod(inputs).is_some()) {
-        // The first pod waits for a dependency to be ready or for an old pod to stop. The watches report both, so the
-        // poll only has to find a dependency whose start times out.
-        return Plan { recheck_after: Some(SLOW_POLL), ..plan };
+        return plan.ends_in(Scaling::AwaitsOtherPods);
     }
 
     let is_routed = scaled.route().is_some();
     if is_routed && wanted == 0 {
         let grace_left = grace_left(inputs, latest);
         if !grace_left.is_zero() {
-            return Plan { recheck_after: Some(grace_left), ..plan };
+            return plan.ends_in(Scaling::AwaitsGrace(grace_left));
         }
         if !probe_passed {
-            return Plan { recheck_after: Some(SLOW_POLL), needs_probe: true, ..plan };
+            return plan.ends_in(Scaling::AwaitsProbe);
         }
     } else if is_routed && wanted < current && inputs.workload.sets_deletion_cost {
         plan.writes.extend(deletion_costs(inputs, latest, current));
@@ -68,7 +95,7 @@ pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, replicas: Option<i64>, 
             change.is_undone = true;
         }
     });
-    plan
+    plan.ends_in(done)
 }
 
 /// Makes us a second owner of replicas that a manifest has set. Kubernetes resets them to 1 when their only owner

@@ -12,13 +12,37 @@ use kube_watch::cluster::pod::PodInfo;
 use model::world::Path;
 use std::sync::Arc;
 
+/// How far the routing has come.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Routing {
+    NoService,
+    /// The status must first say which pods the Service selects.
+    AwaitsStatus,
+    /// A probe must first reach the activators on a new port.
+    AwaitsProbe,
+    /// Our slices are written, but are not in force alone yet.
+    TakingOver,
+    Routed(RequestPath),
+}
+
+impl Routing {
+    /// Returns the next `status.path`.
+    pub(super) fn path(self, stored: Option<RequestPath>) -> Option<RequestPath> {
+        match self {
+            Routing::NoService | Routing::TakingOver => None,
+            Routing::AwaitsStatus | Routing::AwaitsProbe => stored,
+            Routing::Routed(path) => Some(path),
+        }
+    }
+}
+
 /// Points the Services at the activators or the pods. `probe_passed` says whether a probe has just reached every
 /// activator.
-pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, phase: Steady<'_>, probe_passed: bool) -> Plan {
+pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, phase: Steady<'_>, probe_passed: bool) -> Plan<Routing> {
     let scaled = inputs.scaled;
     let mut plan = Plan::default();
     let is_routed = match phase {
-        Steady::NotAdopted | Steady::Worker => return plan,
+        Steady::NotAdopted | Steady::Worker => return plan.ends_in(Routing::NoService),
         Steady::TakingOver(_) => false,
         Steady::Routed => true,
     };
@@ -38,7 +62,7 @@ pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, phase: Steady<'_>, prob
     let awaits_probe = !probe_passed && ports.iter().any(|port| !known_ports.contains(port));
     if awaits_status || awaits_probe {
         plan.writes.extend(upkeep(inputs, latest));
-        return Plan { needs_probe: !awaits_status, path: scaled.status.path, ..plan };
+        return plan.ends_in(if awaits_status { Routing::AwaitsStatus } else { Routing::AwaitsProbe });
     }
 
     let destination = destination(inputs, latest, ports.clone());
@@ -65,12 +89,10 @@ pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, phase: Steady<'_>, prob
     // The first path makes the service `Ready`, and a client that has waited for that expects it to work at once.
     let is_in_force =
         path == RequestPath::Direct || proxied_since.is_some_and(|since| latest.now - since >= PROXY_DELAY);
-    if is_routed || (is_taken_over && is_in_force) {
-        plan.path = Some(path);
-    }
+    let routing = if is_routed || (is_taken_over && is_in_force) { Routing::Routed(path) } else { Routing::TakingOver };
     plan.writes.extend(takeover);
     plan.writes.extend(saved_selector::writes(inputs));
-    plan
+    plan.ends_in(routing)
 }
 
 /// Keeps the slices of the Services that have no selector current, and leaves the other Services alone.

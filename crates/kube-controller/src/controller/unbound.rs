@@ -7,7 +7,7 @@
 //! Apart from that, a spec that has never been valid changes neither its workload nor its Services.
 
 use super::finalizer::{has_finalizer, set_finalizer};
-use super::plan::{FAST_POLL, Plan, Write};
+use super::plan::{Plan, Write};
 use super::{adopt, endpoints, slices};
 use kube_api::resource::condition::Reason;
 use kube_api::resource::status::{Status, Unbound};
@@ -16,9 +16,16 @@ use kube_state::objects::Manager;
 use kube_state::resolution::Resolution;
 use kube_watch::cluster::pod_filter::PodFilter;
 
-/// Plans the next step for each unbound Service. If the plan changes the ScaledService itself, it has a
-/// `recheck_after`, and the caller must end the pass.
-pub(super) fn plan(inputs: &Inputs<'_>, resolution: &Resolution) -> Plan {
+/// What a plan does to the ScaledService itself.
+#[derive(PartialEq)]
+pub(super) enum Object {
+    Unchanged,
+    /// Its status or its finalizers are written, so the pass's inputs are out of date.
+    Changed,
+}
+
+/// Plans the next step for each unbound Service.
+pub(super) fn plan(inputs: &Inputs<'_>, resolution: &Resolution) -> Plan<Object> {
     let Inputs { object, scaled, .. } = *inputs;
     let stored = scaled.status.unbound.as_ref();
     let is_leaving = scaled.deleting || resolution.is_refused_for(&Reason::Uninstalling);
@@ -48,13 +55,14 @@ pub(super) fn plan(inputs: &Inputs<'_>, resolution: &Resolution) -> Plan {
     let next = next_status(listed, resolution, stored);
     if next.as_ref() != stored {
         plan.writes.push(Write::Status(Status { unbound: next, ..inputs.stored_status() }.into()));
-        plan.recheck_after = Some(FAST_POLL);
-    } else if stored.is_some() && !is_leaving && !has_finalizer(object) {
+        return plan.ends_in(Object::Changed);
+    }
+    if stored.is_some() && !is_leaving && !has_finalizer(object) {
         // The finalizer precedes the first slice, so that a deletion hands the Services back.
         plan.writes.insert(0, set_finalizer(object, true));
-        plan.recheck_after = Some(FAST_POLL);
+        return plan.ends_in(Object::Changed);
     }
-    plan
+    plan.ends_in(Object::Unchanged)
 }
 
 /// Returns the next `status.unbound`. If the refused spec's workload is not known, the stored workload stays.

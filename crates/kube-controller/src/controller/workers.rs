@@ -8,8 +8,9 @@
 //! an HPA or a conflicting ScaledService changes, or when its target gets a pod. Other causes, such as a permission,
 //! are only found by the backoff.
 
-use super::plan::Plan;
-use super::{CONCURRENCY, backoff, reconcile};
+use super::plan::{FAST_POLL, Pass};
+use super::reconcile::{self, Sweep};
+use super::{CONCURRENCY, backoff};
 use kube_api::client::calls::{ERRORS, PASS_DEADLINE, code};
 use kube_api::client::errors::message;
 use kube_api::client::transport::within;
@@ -153,10 +154,10 @@ impl ServiceTask {
         let Some(object) = self.object_if_leading() else { return };
         let sweep = Box::pin(within(PASS_DEADLINE, reconcile::sweep(&object, &self.context)));
         let (result, _) = holding(permit, sweep).await;
-        // A sweep that fails falls back to a pass, which reports the error if it lasts.
-        let was_enough = result.unwrap_or(false);
-        if !was_enough {
-            self.next_pass = Instant::now();
+        match result {
+            Ok(Sweep::Done) => {}
+            // A sweep that fails falls back to a pass, which reports the error if it lasts.
+            Ok(Sweep::NeedsPass) | Err(_) => self.next_pass = Instant::now(),
         }
     }
 
@@ -241,18 +242,22 @@ struct Failing(Option<(Cause, Instant)>);
 
 impl Failing {
     /// Returns the time until the next pass, unless something changes before. `outcome` is `None` after an error.
-    fn pause(&mut self, generation: Option<i64>, outcome: Option<&Plan>) -> Duration {
-        let Some(plan) = outcome else {
+    fn pause(&mut self, generation: Option<i64>, outcome: Option<&Pass>) -> Duration {
+        let Some(pass) = outcome else {
             let since = self.since(Cause { generation, refusal: None });
             // Held requests may be waiting for the API server to come back, so this pause stays short.
             return since.elapsed().clamp(RETRY_MIN, RETRY);
         };
-        let planned = plan.recheck_after.unwrap_or(RESYNC);
-        if plan.refusal.is_none() {
+        let planned = match pass {
+            Pass::Continues => FAST_POLL,
+            Pass::Released => RESYNC,
+            Pass::Accepted { recheck_after } | Pass::Refused { recheck_after, .. } => recheck_after.unwrap_or(RESYNC),
+        };
+        let Pass::Refused { reason, .. } = pass else {
             self.0 = None;
             return planned;
-        }
-        let since = self.since(Cause { generation, refusal: plan.refusal.clone() });
+        };
+        let since = self.since(Cause { generation, refusal: Some(reason.clone()) });
         planned.min(backoff(since))
     }
 
@@ -288,9 +293,9 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn pauses_grow_while_the_cause_stays_and_start_over_when_it_changes() {
-        let outcome = |refusal| Some(Plan { refusal, ..Plan::default() });
+        let refused = |reason| Some(Pass::Refused { reason, recheck_after: None });
         let mut failing = Failing::default();
-        let mut pauses = async |count, generation, outcome: Option<Plan>| {
+        let mut pauses = async |count, generation, outcome: Option<Pass>| {
             let mut millis = Vec::new();
             for _ in 0..count {
                 let pause = failing.pause(Some(generation), outcome.as_ref());
@@ -299,12 +304,15 @@ mod tests {
             }
             millis
         };
-        let missing = || outcome(Some(Reason::TargetNotFound));
+        let missing = || refused(Reason::TargetNotFound);
         assert_eq!(pauses(8, 1, missing()).await, [1000, 1000, 2000, 4000, 8000, 16_000, 30_000, 30_000]);
         assert_eq!(pauses(3, 2, missing()).await, [1000, 1000, 2000]);
-        assert_eq!(pauses(1, 2, outcome(Some(Reason::Conflict))).await, [1000]);
+        assert_eq!(pauses(1, 2, refused(Reason::Conflict)).await, [1000]);
         assert_eq!(pauses(7, 2, None).await, [200, 200, 400, 800, 1600, 2000, 2000]);
-        assert_eq!(pauses(1, 2, outcome(None)).await, [600_000]);
+        assert_eq!(pauses(1, 2, Some(Pass::Accepted { recheck_after: None })).await, [600_000]);
         assert_eq!(pauses(1, 2, None).await, [200]);
+        assert_eq!(pauses(3, 2, Some(Pass::Continues)).await, [1000; 3]);
+        assert_eq!(pauses(1, 2, None).await, [200]);
+        assert_eq!(pauses(1, 2, Some(Pass::Released)).await, [600_000]);
     }
 }

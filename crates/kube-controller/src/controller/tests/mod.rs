@@ -36,7 +36,10 @@ use super::fallback::{self, Symptoms};
 use super::handover::Handover;
 use super::phase::Phase;
 use super::plan::{Plan, Write};
-use super::{creation, endpoints, replicas, route, status};
+use super::replicas::{self, Scaling};
+use super::report::{self, Steps};
+use super::route::{self, Routing};
+use super::{creation, endpoints};
 use k8s_openapi::api::discovery::v1::Endpoint;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
@@ -330,8 +333,7 @@ impl Model {
         let phase = match Phase::of(object, scaled, resolution) {
             Phase::Steady(phase) => phase,
             Phase::Changing(change) => {
-                let result =
-                    self.carry_out(|latest, _| Handover { inputs, latest, resolution, replicas }.plan(&change));
+                let result = self.carry_out(|latest| Handover { inputs, latest, resolution, replicas }.plan(&change));
                 if result.is_err() && self.failing.1 == 403 {
                     let latest = &self.latest();
                     let writes = Handover { inputs, latest, resolution, replicas }.after_failure("denied");
@@ -340,17 +342,20 @@ impl Model {
                 return Ok(());
             }
         };
-        let routing = self.carry_out(|latest, probe_passed| route::plan(inputs, latest, phase, probe_passed));
-        self.carry_out(|latest, _| super::outside::plan(latest, replicas))?;
-        let scaling = self.carry_out(|latest, probe_passed| replicas::plan(inputs, latest, replicas, probe_passed));
+        let routing =
+            self.run_with_probe(|latest, passed| route::plan(inputs, latest, phase, passed), Routing::AwaitsProbe);
+        self.carry_out(|latest| super::outside::plan(latest, replicas))?;
+        let scaling = self
+            .run_with_probe(|latest, passed| replicas::plan(inputs, latest, replicas, passed), Scaling::AwaitsProbe);
         let replica_failure = inputs.workload.info.as_ref().unwrap().replica_failure.clone();
-        self.carry_out(|latest, _| creation::plan(inputs, latest, replicas))?;
+        self.carry_out(|latest| creation::plan(inputs, latest, replicas))?;
         let symptoms = &Symptoms { replica_failure, listening: None };
-        let falling_back = self.carry_out(|latest, _| fallback::plan(inputs, latest, symptoms));
-        let replacing = self.carry_out(|latest, _| super::nodes::plan(inputs, latest));
+        let fallback = self.carry_out(|latest| fallback::plan(inputs, latest, symptoms));
+        let nodes = self.carry_out(|latest| super::nodes::plan(inputs, latest));
         let latest = &self.latest();
         let observed = Observed { inputs, latest, replicas, symptoms };
-        let writes = status::plan(observed, resolution, routing, falling_back.and(replacing).and(scaling))?.writes;
+        let steps = Steps { unbound: Ok(()), routing, scaling, fallback, nodes };
+        let writes = report::plan(observed, resolution, steps)?.writes;
         writes.into_iter().chain(endpoints::writes(inputs)).try_for_each(|write| self.write(write, latest.now))
     }
 
@@ -366,12 +371,20 @@ impl Model {
         }
     }
 
-    fn carry_out(&mut self, planner: impl Fn(&Latest, bool) -> Plan) -> kube::Result<Plan> {
+    fn carry_out<T>(&mut self, planner: impl FnOnce(&Latest) -> Plan<T>) -> kube::Result<T> {
         let latest = self.latest();
-        let probe_passed = planner(&latest, false).needs_probe && self.activators_listen;
-        let mut plan = planner(&latest, probe_passed);
-        plan.writes.drain(..).try_for_each(|write| self.write(write, latest.now))?;
-        Ok(plan)
+        let plan = planner(&latest);
+        plan.writes.into_iter().try_for_each(|write| self.write(write, latest.now))?;
+        Ok(plan.outcome)
+    }
+
+    fn run_with_probe<T: PartialEq>(
+        &mut self,
+        planner: impl Fn(&Latest, bool) -> Plan<T>,
+        awaits_probe: T,
+    ) -> kube::Result<T> {
+        let probe_passed = planner(&self.latest(), false).outcome == awaits_probe && self.activators_listen;
+        self.carry_out(|latest| planner(latest, probe_passed))
     }
 
     /// Applies one write, and checks the rules that hold after any of them.

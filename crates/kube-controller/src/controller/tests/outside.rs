@@ -53,7 +53,7 @@ fn a_raise_stays_for_the_idle_time_and_load_can_add_to_it() {
     let object = &from_value(waiting.object.clone()).unwrap();
     let scaled = &*entry::<Scaled>("web", waiting.object.clone());
     let plan = replicas::plan(&waiting.inputs(object, scaled), &waiting.latest(), Some(2), true);
-    assert_eq!(plan.recheck_after, Some(Duration::from_secs(51)), "no event ends the wait");
+    assert_eq!(plan.outcome.recheck_after(), Some(Duration::from_secs(51)), "no event ends the wait");
 }
 
 #[test]

@@ -390,7 +390,7 @@ fn a_recent_event_of_the_workload_says_why_its_pods_are_missing() {
     let target = &from_value(json!({"kind": "Rollout", "name": "web"})).unwrap();
     for (second, replicas, needs_events) in [(40, 1, false), (43, 0, false), (50, 1, false), (53, 1, true)] {
         model.second = second;
-        model.carry_out(|latest, _| creation::plan(inputs, latest, Some(replicas))).unwrap();
+        model.carry_out(|latest| creation::plan(inputs, latest, Some(replicas))).unwrap();
         assert_eq!(creation::needs_events(target, &model.latest()), needs_events, "at {second} s");
     }
     for (kind, name, second, counts) in [

@@ -402,7 +402,7 @@ impl Simulation {
             &if scaled.deleting { Resolution::Deleting } else { bind::resolve_with(context, scaled, Ok(scale)) };
         let inputs = &read::inputs(context, object, scaled);
         let replicas = scaled.status.binding.as_ref().map(|_| current);
-        if self.carry_out(inputs, |_| unbound::plan(inputs, resolution)).recheck_after.is_some() {
+        if self.carry_out(inputs, |_| unbound::plan(inputs, resolution)) == unbound::Object::Changed {
             return;
         }
         let phase = match Phase::of(object, scaled, resolution) {
@@ -418,14 +418,16 @@ impl Simulation {
         let symptoms = &Symptoms::default();
         self.carry_out(inputs, |latest| fallback::plan(inputs, latest, symptoms));
         let observed = Observed { inputs, latest: &self.latest(&scaled.name), replicas, symptoms };
-        let plan = status::plan(observed, resolution, Ok(routing), Ok(scaling)).unwrap();
+        let steps =
+            Steps { unbound: Ok(()), routing: Ok(routing), scaling: Ok(scaling), fallback: Ok(()), nodes: Ok(()) };
+        let plan = report::plan(observed, resolution, steps).unwrap();
         plan.writes.into_iter().for_each(|write| self.write(&scaled.name, write));
     }
 
-    fn carry_out(&mut self, inputs: &Inputs<'_>, planner: impl FnOnce(&Latest) -> Plan) -> Plan {
-        let mut plan = planner(&self.latest(&inputs.scaled.name));
-        plan.writes.drain(..).for_each(|write| self.write(&inputs.scaled.name, write));
-        plan
+    fn carry_out<T>(&mut self, inputs: &Inputs<'_>, planner: impl FnOnce(&Latest) -> Plan<T>) -> T {
+        let plan = planner(&self.latest(&inputs.scaled.name));
+        plan.writes.into_iter().for_each(|write| self.write(&inputs.scaled.name, write));
+        plan.outcome
     }
 
     fn write(&mut self, object: &Name, write: Write) {
