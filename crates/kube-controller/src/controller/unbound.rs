@@ -9,6 +9,7 @@
 use super::finalizer::{has_finalizer, set_finalizer};
 use super::plan::{Plan, Write};
 use super::{adopt, endpoints, slices};
+use kube_api::resource::Labels;
 use kube_api::resource::condition::Reason;
 use kube_api::resource::status::{Status, Unbound};
 use kube_state::inputs::{BoundService, Inputs};
@@ -24,45 +25,84 @@ pub(super) enum Object {
     Changed,
 }
 
+/// Where one unbound Service stands.
+enum State {
+    /// The status does not list it, and need not.
+    Ignored,
+    /// It needs our endpoints, so this pass lists it.
+    Discovered,
+    /// It is listed, and our slices lead to the pods.
+    Routed,
+    /// The hand-back begins with giving it this selector.
+    RestoringSelector(Labels),
+    /// Our slices stay until Kubernetes lists the pods.
+    AwaitingKubernetes,
+    DeletingSlices,
+    /// This pass takes it off the list.
+    HandedBack,
+}
+
 /// Plans the next step for each unbound Service.
 pub(super) fn plan(inputs: &Inputs<'_>, resolution: &Resolution) -> Plan<Object> {
     let Inputs { object, scaled, .. } = *inputs;
-    let stored = scaled.status.unbound.as_ref();
-    let is_leaving = scaled.deleting || resolution.is_refused_for(&Reason::Uninstalling);
     let mut plan = Plan::default();
     // The Services that the next status lists.
     let mut listed = Vec::new();
     for service in &inputs.services.unbound {
-        let name = service.info.name.name.to_string();
-        let is_wanted = !is_leaving && scaled.wanted_ports.iter().any(|wanted| wanted.name == name);
-        let Some(listing) = stored.filter(|stored| stored.services.contains(&name)) else {
-            // The status does not list this Service yet, so this pass at most lists it.
-            let is_workload_known = resolution.refused_scale().is_some();
-            if is_wanted && is_workload_known && is_unmaintained(service) {
-                listed.push(name);
-            }
-            continue;
-        };
-        if is_wanted && service.info.lacks_selector() {
-            plan.writes.extend(route(inputs, service));
-            listed.push(name);
-        } else if let HandBack::InProgress(writes) = hand_back(inputs, service, listing) {
-            plan.writes.extend(writes);
-            listed.push(name);
+        match state(inputs, resolution, service) {
+            State::Ignored | State::HandedBack => continue,
+            State::Discovered | State::AwaitingKubernetes => {}
+            State::Routed => plan.writes.extend(route(inputs, service)),
+            State::RestoringSelector(selector) => plan.writes.push(adopt::restore(&service.info, &selector)),
+            State::DeletingSlices => plan.writes.extend(slices::delete(&service.slices)),
         }
+        listed.push(service.info.name.name.to_string());
     }
 
+    let stored = scaled.status.unbound.as_ref();
     let next = next_status(listed, resolution, stored);
     if next.as_ref() != stored {
         plan.writes.push(Write::Status(Status { unbound: next, ..inputs.stored_status() }.into()));
         return plan.ends_in(Object::Changed);
     }
-    if stored.is_some() && !is_leaving && !has_finalizer(object) {
+    if stored.is_some() && !is_leaving(inputs, resolution) && !has_finalizer(object) {
         // The finalizer precedes the first slice, so that a deletion hands the Services back.
         plan.writes.insert(0, set_finalizer(object, true));
         return plan.ends_in(Object::Changed);
     }
     plan.ends_in(Object::Unchanged)
+}
+
+fn state(inputs: &Inputs<'_>, resolution: &Resolution, service: &BoundService) -> State {
+    let scaled = inputs.scaled;
+    let name = service.info.name.name.to_string();
+    let is_wanted = !is_leaving(inputs, resolution) && scaled.wanted_ports.iter().any(|wanted| wanted.name == name);
+    let is_workload_known = resolution.refused_scale().is_some();
+    let listing = scaled.status.unbound.as_ref().filter(|stored| stored.services.contains(&name));
+    match listing {
+        None if is_wanted && is_workload_known && is_unmaintained(service) => State::Discovered,
+        None => State::Ignored,
+        Some(_) if is_wanted && service.info.lacks_selector() => State::Routed,
+        Some(stored) => hand_back_state(inputs, service, stored),
+    }
+}
+
+fn hand_back_state(inputs: &Inputs<'_>, service: &BoundService, stored: &Unbound) -> State {
+    let workload_selector = PodFilter::new(&inputs.scaled.name, &stored.target, &stored.selector).match_labels();
+    let selector = service.info.meant_selector.clone().unwrap_or(workload_selector);
+    if service.info.lacks_selector() && !selector.is_empty() {
+        return State::RestoringSelector(selector);
+    }
+    let selects_a_pod = inputs.pods.unbound.iter().any(|pod| pod.is_serving() && service.info.selects(&pod.labels));
+    if selects_a_pod && !service.is_listed_by_kubernetes() {
+        return State::AwaitingKubernetes;
+    }
+    let has_our_slices = !slices::delete(&service.slices).is_empty();
+    if has_our_slices { State::DeletingSlices } else { State::HandedBack }
+}
+
+fn is_leaving(inputs: &Inputs<'_>, resolution: &Resolution) -> bool {
+    inputs.scaled.deleting || resolution.is_refused_for(&Reason::Uninstalling)
 }
 
 /// Returns the next `status.unbound`. If the refused spec's workload is not known, the stored workload stays.
@@ -98,26 +138,4 @@ fn route(inputs: &Inputs<'_>, service: &BoundService) -> Vec<Write> {
         writes.extend(takeover);
     }
     writes
-}
-
-/// The progress of handing a Service back to Kubernetes.
-enum HandBack {
-    /// The writes of the next step. A step that only waits has none.
-    InProgress(Vec<Write>),
-    Done,
-}
-
-/// Restores the selector, waits until Kubernetes lists the pods, and then deletes our slices.
-fn hand_back(inputs: &Inputs<'_>, service: &BoundService, stored: &Unbound) -> HandBack {
-    let workload_selector = PodFilter::new(&inputs.scaled.name, &stored.target, &stored.selector).match_labels();
-    let selector = service.info.meant_selector.as_ref().unwrap_or(&workload_selector);
-    if service.info.lacks_selector() && !selector.is_empty() {
-        return HandBack::InProgress(vec![adopt::restore(&service.info, selector)]);
-    }
-    let selects_a_pod = inputs.pods.unbound.iter().any(|pod| pod.is_serving() && service.info.selects(&pod.labels));
-    if selects_a_pod && !service.is_listed_by_kubernetes() {
-        return HandBack::InProgress(Vec::new());
-    }
-    let deletions = slices::delete(&service.slices);
-    if deletions.is_empty() { HandBack::Done } else { HandBack::InProgress(deletions) }
 }
