@@ -6,6 +6,7 @@ use super::container::{Bystander, Condition, Container};
 use super::engine::Engine;
 use super::inspect::State;
 use super::listing::{Lister, Listing};
+use super::stop::Outcome;
 use crate::instance::actions::Actions;
 use jiff::Timestamp;
 use model::revision::RevisionId;
@@ -123,10 +124,10 @@ pub(super) async fn run(shared: Arc<Shared>, actions: Actions, request: Containe
     let since = if run.origin == Origin::Adopted { Timestamp::now() } else { run.state.started_at };
     let output = copy_output(shared, run.container.clone(), since, run.state.has_terminal, [stdout, stderr]);
     let output = (run.origin != Origin::Skipped).then(|| AbortOnDropHandle::new(tokio::spawn(output)));
-    let has_stopped = match stop.run_until_cancelled(lifecycle.supervise(&run)).await {
+    let outcome = match stop.run_until_cancelled(lifecycle.supervise(&run)).await {
         Some(Ok(end)) => {
             lifecycle.report(end);
-            true
+            Outcome::Stopped
         }
         Some(Err(text)) => {
             lifecycle.report(ContainerState::Failed(text));
@@ -134,7 +135,9 @@ pub(super) async fn run(shared: Arc<Shared>, actions: Actions, request: Containe
         }
         None => lifecycle.stop(&run, stop_timeout).await,
     };
-    if has_stopped && let Some(output) = output {
+    if outcome == Outcome::Stopped
+        && let Some(output) = output
+    {
         let _ = timeout(OUTPUT_TIMEOUT, output).await;
     }
 }

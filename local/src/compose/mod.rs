@@ -6,7 +6,7 @@
 //! | calling the engine | `engine`, `api`, `socket` |
 //! | following a project's containers | `projects`, `listing`, `lingering` |
 //! | containers that run without a pod | `adopt`, `bystanders` |
-//! | one pod's container | `lifecycle`, `claims`, `start`, `endpoint`, `health`, `run`, `stop` |
+//! | one pod's container | `lifecycle`, `claims`, `start`, `endpoint`, `health`, `run`, `stop`, `stay` |
 
 #[cfg(feature = "compose")]
 mod adopt;
@@ -43,6 +43,8 @@ mod run;
 mod socket;
 #[cfg(feature = "compose")]
 mod start;
+#[cfg(feature = "compose")]
+mod stay;
 #[cfg(feature = "compose")]
 mod stop;
 
