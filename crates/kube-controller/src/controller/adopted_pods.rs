@@ -6,6 +6,7 @@
 //! The adopted pods go one at a time. A spare pod starts, one adopted pod is removed, and a stable window passes in
 //! which the load of its clients shows.
 
+use super::phase::Steady;
 use super::plan::{PROXY_DELAY, Plan, SLOW_POLL};
 use kube_api::name::Name;
 use kube_api::resource::status::AdoptedPods;
@@ -28,16 +29,17 @@ pub(super) struct Hold {
 /// Returns `status.adoptedPods`, or `None` once those pods are gone and the load that they had is counted.
 pub(super) fn next(inputs: &Inputs<'_>, latest: &Latest) -> Option<AdoptedPods> {
     let status = &inputs.scaled.status;
-    // A worker has no Service, so its pods have no clients.
-    let _has_service = inputs.scaled.route()?;
-    let is_taken_over = status.path.is_some();
-    // The set of adopted pods follows the serving pods until the takeover, and is fixed from then on.
-    if !is_taken_over {
-        return with_clients(inputs, latest);
+    match Steady::of(status) {
+        // A worker has no Service, so its pods have no clients.
+        Steady::NotAdopted | Steady::Worker => None,
+        // The set of adopted pods follows the serving pods until the takeover, and is fixed from then on.
+        Steady::TakingOver(_) => with_clients(inputs, latest),
+        Steady::Routed => {
+            let stored = status.adopted_pods.as_ref()?;
+            let pods = inputs.adopted_pods(Some(stored));
+            if pods.is_empty() && is_settled(inputs, latest, &pods) { None } else { Some(stored.clone()) }
+        }
     }
-    let stored = status.adopted_pods.as_ref()?;
-    let pods = inputs.adopted_pods(Some(stored));
-    if pods.is_empty() && is_settled(inputs, latest, &pods) { None } else { Some(stored.clone()) }
 }
 
 /// Describes the pods that may have clients already, or returns `None` if there are none.
