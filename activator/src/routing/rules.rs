@@ -313,7 +313,7 @@ impl Entry {
     fn matches(&self, head: &RequestHead, tail: &[u8]) -> bool {
         let Some(conditions) = self.conditions() else { return true };
         if let Some(method) = &conditions.method
-            && method != &head.method
+            && method != head.method
             && !self.is_preflight_for(method, head)
         {
             return false;

@@ -149,6 +149,6 @@ async fn read_limited(received: &mut Received) -> Result<(Vec<u8>, bool), Fault>
 fn classify(error: SendError) -> Fault {
     match error {
         SendError::NotSent { .. } => Fault::Connect,
-        SendError::Broken { .. } | SendError::OtherVersion { .. } => Fault::Broken,
+        SendError::Broken { .. } | SendError::OtherVersion => Fault::Broken,
     }
 }

@@ -99,9 +99,10 @@ where
     }
 }
 
+/// A response and whether the connection is draining, or how the exchange has ended without one.
+type Outcome<B, T> = Result<(Reply<B>, bool), Exchanged<T>>;
+
 /// Polls the handler, watching for a client disconnect. `is_reading` ends with the request's body.
-///
-/// A response comes with whether the connection is draining.
 #[inline]
 fn poll_handler<B, T>(
     handling: Pin<&mut impl Future<Output = Handled<B, T>>>,
@@ -110,7 +111,7 @@ fn poll_handler<B, T>(
     presence: &mut Presence<'_, impl Fn(DisconnectHint) -> Guess>,
     drain: &mut Drain<impl Future<Output = ()> + Unpin>,
     cx: &mut Context<'_>,
-) -> Poll<Result<(Reply<B>, bool), Exchanged<T>>> {
+) -> Poll<Outcome<B, T>> {
     let link = presence.link;
     if *is_reading {
         link.enter(cx);

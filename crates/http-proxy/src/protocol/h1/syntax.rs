@@ -121,8 +121,8 @@ impl<'i> Reader<'i> {
     #[inline]
     fn version(&mut self) -> Result<u8, ParseError> {
         let (minor, rest) = match self.rest.split_first_chunk::<8>() {
-            Some((version, rest)) if version == b"HTTP/1.1" => (1, rest),
-            Some((version, rest)) if version == b"HTTP/1.0" => (0, rest),
+            Some((b"HTTP/1.1", rest)) => (1, rest),
+            Some((b"HTTP/1.0", rest)) => (0, rest),
             None if b"HTTP/1.".starts_with(self.rest) => return Err(ParseError::Incomplete),
             _ => return Err(ParseError::Version),
         };
