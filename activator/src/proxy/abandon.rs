@@ -8,17 +8,14 @@ use crate::revision::Revision;
 use crate::revision::pods::Pod;
 use http_proxy::admission::limiter::Permit;
 use http_proxy::body::deadline::Deadlines;
-use http_proxy::client::delivery::Delivery;
-use http_proxy::server::abandoned::Call;
+use http_proxy::client::delivery::Awaited;
+use http_proxy::server::abandoned::{Call, Caller};
 use model::moment::Moment;
 use runtime::clock;
 use tokio::time::Instant;
 
-/// Guards a call to a pod. A client that leaves drops its request's future, and with it this guard, which then abandons
-/// the request.
-pub(super) struct AbandonGuard<'c> {
-    /// The pool's state of the call, which owns the upstream connection.
-    pub(super) call: &'c mut Delivery,
+/// The parts of a request that its call to a pod borrows.
+pub(super) struct PodCall<'c> {
     pub(super) deadlines: &'c mut Deadlines,
     pub(super) permit: &'c mut Permit,
     pub(super) revision: &'c Revision,
@@ -28,24 +25,16 @@ pub(super) struct AbandonGuard<'c> {
     pub(super) granted: &'c Instant,
 }
 
-impl AbandonGuard<'_> {
-    /// Ends the guard without abandoning the request, because the call has ended with its client still there.
-    pub(super) fn disarm(self) {
-        std::mem::forget(self);
-    }
-}
-
-impl Drop for AbandonGuard<'_> {
-    #[cold]
-    fn drop(&mut self) {
-        let AbandonGuard { call, deadlines, permit, revision, pod, session, granted } = self;
+impl Caller for PodCall<'_> {
+    fn abandon(&mut self, awaited: &mut Awaited) {
+        let PodCall { deadlines, permit, revision, pod, session, granted } = self;
         if !keeps_abandoned_slots(session, revision, pod) {
             return;
         }
         let (deadline, _reason) = deadlines.earliest();
         let sent = clock::at(**granted);
-        let abandoned_call = Call { pod: &pod.abandoned, has_limit: revision.has_limit(), sent, deadline };
-        call.awaited.abandon(&session.downstream.worker, abandoned_call, || permit.take());
+        let call = Call { pod: &pod.abandoned, has_limit: revision.has_limit(), sent, deadline };
+        awaited.abandon(&session.downstream.worker, call, || permit.take());
     }
 }
 

@@ -91,7 +91,7 @@ pub(super) fn respond(ctx: &mut RequestContext, permit: Permit, response: Upstre
     let rpc = if shared.behavior.knative_responses { None } else { RpcStream::of(&head) };
     let is_endless = rpc.is_some() || (ctx.session.is_get && headers::is_event_stream(&head));
     let tunnel = if is_switching { ctx.request.upgrade.take().zip(received.take_upgraded()) } else { None };
-    let is_websocket = headers::upgrade_protocol(&head).is_some_and(|name| name.eq_ignore_ascii_case(b"websocket"));
+    let is_websocket = is_switching && headers::is_websocket(&head);
     let log = finish_head(&mut ctx.session, &mut head);
     if let Some(sticky) = &ctx.session.sticky {
         sticky.filter_response(&mut head);

@@ -1,6 +1,6 @@
 //! Phase 5: one attempt at one pod, up to the response head.
 
-use super::abandon::{self, AbandonGuard};
+use super::abandon::{self, PodCall};
 use super::context::{InboundRequest, RequestContext};
 use super::offer::{self, Handback};
 use crate::revision::pods::Pod;
@@ -19,6 +19,7 @@ use http_proxy::message::response::Reply;
 use http_proxy::message::upgrade::decline_http2;
 use http_proxy::protocol::cause::Cause;
 use http_proxy::protocol::h1::{Break, Hold};
+use http_proxy::server::abandoned::AbandonGuard;
 use http_proxy::server::refusal::Refusal;
 use model::moment::Moment;
 use model::revision::Timeouts;
@@ -48,7 +49,6 @@ pub(super) struct AdditionalTarget {
 }
 
 /// How an attempt ended. `pod_failure` is set if the pod is at fault.
-#[expect(clippy::large_enum_variant, reason = "nearly every attempt ends with the large variant")]
 pub(super) enum AttemptOutcome {
     /// The app has responded, or its sidecar has reported a failure.
     Response { response: UpstreamResponse, pod_failure: Option<FailureKind> },
@@ -291,12 +291,12 @@ pub(super) async fn send(
         let RequestContext { session, request: InboundRequest { head, .. }, revision, granted, .. } = ctx;
         let pool = session.downstream.pool_for(head);
         let pool = if revision.backend_tls.is_some() { pool.for_unverified_tls() } else { pool };
-        let guard =
-            AbandonGuard { call: &mut delivery, deadlines: &mut deadlines, permit, revision, pod, session, granted };
+        let caller = PodCall { deadlines: &mut deadlines, permit, revision, pod, session, granted };
+        let guard = AbandonGuard { caller, call: &mut delivery };
         let result = {
             let mut sending = pin!(pool.forward(pod.address, head, body, guard.call));
             poll_fn(|cx| match sending.as_mut().poll(cx) {
-                Poll::Pending => guard.deadlines.poll_expired(cx).map(Err),
+                Poll::Pending => guard.caller.deadlines.poll_expired(cx).map(Err),
                 sent => sent.map(Ok),
             })
             .await

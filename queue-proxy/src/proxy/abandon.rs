@@ -1,34 +1,12 @@
 //! Keeps the slot of a request whose client leaves while the app works on it.
 
 use super::context::RequestContext;
-use super::reject::Rejection;
-use http_proxy::client::delivery::Delivery;
-use http_proxy::server::abandoned::Call;
+use http_proxy::client::delivery::Awaited;
+use http_proxy::server::abandoned::{Call, Caller};
 
-/// Treats a request as abandoned if it is dropped during the call to the app, as happens when the client disconnects.
-///
-/// The guard borrows the context and the call's state, so the call reaches both through the guard's fields.
-pub(super) struct AbandonGuard<'c, 'a> {
-    pub(super) ctx: &'c mut RequestContext<'a>,
-    /// The state of the call, which still holds the connection to the app after the call has been dropped.
-    pub(super) call: &'c mut Delivery,
-}
-
-impl AbandonGuard<'_, '_> {
-    /// Disarms the guard if the call ended in time. `result` comes from [`RequestContext::within_deadlines`], so an
-    /// error is a timeout. The guard is then dropped while armed, and treats the request as abandoned.
-    #[inline]
-    pub(super) fn disarm_unless_timed_out<R>(self, result: &Result<R, Rejection>) {
-        if result.is_ok() {
-            std::mem::forget(self);
-        }
-    }
-}
-
-impl Drop for AbandonGuard<'_, '_> {
-    #[cold]
-    fn drop(&mut self) {
-        let RequestContext { sidecar, downstream, slot, deadlines, moment, .. } = &mut *self.ctx;
+impl Caller for &mut RequestContext<'_> {
+    fn abandon(&mut self, awaited: &mut Awaited) {
+        let RequestContext { sidecar, downstream, slot, deadlines, moment, .. } = self;
         let is_counted = slot.in_flight.is_some();
         if !is_counted || !sidecar.settings.hold_abandoned {
             return;
@@ -39,6 +17,6 @@ impl Drop for AbandonGuard<'_, '_> {
         let (deadline, _) = deadlines.earliest();
         let call = Call { pod: &sidecar.abandoned, has_limit: slot.permit.is_some(), sent: *moment, deadline };
         // If the app may still be working, a background task takes the permit and keeps it until the app is done.
-        self.call.awaited.abandon(&downstream.worker, call, || slot.permit.take());
+        awaited.abandon(&downstream.worker, call, || slot.permit.take());
     }
 }

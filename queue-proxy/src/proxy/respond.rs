@@ -79,11 +79,9 @@ pub(super) fn respond(mut ctx: RequestContext<'_>, request: InboundRequest, repl
 }
 
 fn tunnel_options(sidecar: &Sidecar, response_headers: &Fields) -> TunnelOptions {
-    let protocol = headers::upgrade_protocol(response_headers);
-    let is_websocket = protocol.is_some_and(|protocol| protocol.eq_ignore_ascii_case(b"websocket"));
     TunnelOptions {
         // A tunnel sends a close frame only if it is marked as a WebSocket.
-        is_websocket: is_websocket && sidecar.settings.websocket_close_frame,
+        is_websocket: headers::is_websocket(response_headers) && sidecar.settings.websocket_close_frame,
         limits: tunnel::Limits { life: sidecar.config.timeouts.upgrade, idle: sidecar.config.timeouts.idle },
         first_byte: None,
         stream: None,

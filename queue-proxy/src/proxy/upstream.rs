@@ -1,6 +1,5 @@
 //! Phase 4: send the request to the app and wait for the response head.
 
-use super::abandon::AbandonGuard;
 use super::app_exit;
 use super::context::RequestContext;
 use super::receive::{self, InboundRequest};
@@ -16,6 +15,7 @@ use http_proxy::message::reason_code::ReasonCode;
 use http_proxy::message::request::RequestHead;
 use http_proxy::message::response::Reply;
 use http_proxy::protocol::h1::Hold;
+use http_proxy::server::abandoned::AbandonGuard;
 use hyper::body::Body as _;
 use model::compat::Compat;
 use std::pin::pin;
@@ -48,14 +48,16 @@ pub(super) fn send(
             let sending = Box::pin(send_detached(ctx, head.clone(), body, delivery, deadlines));
             return sending.await;
         }
-        let guard = AbandonGuard { ctx, call: &mut delivery };
+        let guard = AbandonGuard { caller: ctx, call: &mut delivery };
         let result = {
             let sending =
-                pin!(app_exit::send(sidecar, downstream.pool_for(head), head, take_body(guard.ctx), guard.call));
-            guard.ctx.within_deadlines(sending).await
+                pin!(app_exit::send(sidecar, downstream.pool_for(head), head, take_body(guard.caller), guard.call));
+            guard.caller.within_deadlines(sending).await
         };
-        guard.disarm_unless_timed_out(&result);
-        result?.map_err(Rejection::Upstream)
+        // A timeout returns with the guard armed, because the app may still be working.
+        let sent = result?;
+        guard.disarm();
+        sent.map_err(Rejection::Upstream)
     }
 }
 

@@ -164,6 +164,12 @@ pub fn upgrade_protocol(fields: &Fields) -> Option<&[u8]> {
     fields.get_all(Name::Connection).any(|value| has_token(value, b"upgrade")).then_some(protocol)
 }
 
+/// Whether a 101 response switches to WebSocket.
+#[inline]
+pub fn is_websocket(fields: &Fields) -> bool {
+    upgrade_protocol(fields).is_some_and(|protocol| protocol.eq_ignore_ascii_case(b"websocket"))
+}
+
 /// Whether a response is a stream of server-sent events.
 #[inline]
 pub fn is_event_stream(fields: &Fields) -> bool {

@@ -3,7 +3,7 @@
 //! Many apps do not watch their sockets. If the request's slot were freed at once, they would get more work than their
 //! limit, and never catch up.
 
-use crate::client::delivery::Awaited;
+use crate::client::delivery::{Awaited, Delivery};
 use crate::server::worker::Worker;
 use model::moment::Moment;
 use parking_lot::Mutex;
@@ -83,6 +83,36 @@ impl Abandoned {
         state.holds.push(Hold { left, end });
         self.0.negligible_nanos.store(0, Ordering::Relaxed);
         Some((state.times.hold(), ended))
+    }
+}
+
+/// What a proxy knows of a request while it calls the upstream.
+pub trait Caller {
+    /// Treats the request as abandoned. `awaited` still holds its upstream connection.
+    fn abandon(&mut self, awaited: &mut Awaited);
+}
+
+/// Guards a call to an upstream. A client that leaves drops its request's future, and with it this guard, which then
+/// abandons the request.
+///
+/// The guard borrows what the call needs, so the call reaches it through the guard's fields.
+pub struct AbandonGuard<'c, C: Caller> {
+    pub caller: C,
+    pub call: &'c mut Delivery,
+}
+
+impl<C: Caller> AbandonGuard<'_, C> {
+    /// Ends the guard without abandoning the request.
+    #[inline]
+    pub fn disarm(self) {
+        std::mem::forget(self);
+    }
+}
+
+impl<C: Caller> Drop for AbandonGuard<'_, C> {
+    #[cold]
+    fn drop(&mut self) {
+        self.caller.abandon(&mut self.call.awaited);
     }
 }
 
