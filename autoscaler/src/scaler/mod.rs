@@ -214,7 +214,8 @@ impl Autoscaler {
     }
 
     /// Evaluates up to `limit` revisions that are due, and passes their orders to `send`.
-    pub(crate) fn evaluate_due(&self, limit: usize, now: Moment, mut send: impl FnMut(Order)) {
+    #[doc(hidden)]
+    pub fn evaluate_due(&self, limit: usize, now: Moment, mut send: impl FnMut(Order)) {
         let began = Instant::now();
         let mut deciders = self.deciders.lock();
         deciders.note_evaluation(now);

@@ -4,12 +4,12 @@ use criterion::Criterion;
 use model::compat::Compat;
 use model::moment::Moment;
 use model::revision::{Aggregation, Bounds, ScaleSpec, Timeouts, WindowSpec};
+use model::service::ServiceSpec;
 use model::stat::Stat;
-use policy::evaluate::{ScaleInputs, ScalerState, evaluate};
 use policy::load::collect::{Collection, Silence};
-use policy::overload::Overload;
-use policy::revision::RevisionSpec;
+use policy::scaling::backlog::Backlog;
 use policy::scaling::decider::Status;
+use policy::scaling::evaluate::{Evaluation, ScaleInputs, ScalerState, evaluate};
 use policy::scaling::scale::Memory;
 use policy::scaling::zero::ZeroState;
 use std::hint::black_box;
@@ -36,13 +36,12 @@ pub(crate) fn run(criterion: &mut Criterion) {
 }
 
 struct Revision {
-    spec: RevisionSpec,
+    spec: ServiceSpec,
     stat: Stat,
     compat: Compat,
     now: Moment,
     collection: Collection,
-    overload: Overload,
-    slots: f64,
+    backlog: Backlog,
     memory: Memory,
     status: Status,
     zero: ZeroState,
@@ -54,8 +53,7 @@ impl Revision {
         let (spec, now) = (spec(), Moment::from_unix_millis(0));
         let mut revision = Revision {
             collection: Collection::new(&spec.windows, Silence::Unknown, compat),
-            overload: Overload::new(spec.windows.stable, spec.windows.panic),
-            slots: 0.0,
+            backlog: Backlog::new(&spec.windows),
             memory: Memory::new(&spec.scale, PODS, now, compat),
             status: Status::initial(&spec.scale, compat),
             zero: ZeroState::new(now, compat),
@@ -79,19 +77,17 @@ impl Revision {
         let _ = black_box(self.collection.record(self.now, black_box(&self.stat)));
     }
 
-    fn decide(&mut self) -> policy::evaluate::Evaluation {
+    fn decide(&mut self) -> Evaluation {
         let inputs = ScaleInputs { ready: PODS, starting: 0, pods: true, floor: None, in_path_for: None };
-        let Revision { collection, overload, slots, memory, status, zero, .. } = self;
-        let state = ScalerState { collection, overload, slots, memory, status, zero };
+        let Revision { collection, backlog, memory, status, zero, .. } = self;
+        let state = ScalerState { collection, backlog, memory, status, zero };
         evaluate(&self.spec, &inputs, state, self.compat, self.now)
     }
 }
 
-pub(crate) fn spec() -> RevisionSpec {
+pub(crate) fn spec() -> ServiceSpec {
     let seconds = Duration::from_secs;
-    RevisionSpec {
-        service: "svc".into(),
-        configuration: "svc".into(),
+    ServiceSpec {
         container_concurrency: 100,
         timeouts: Timeouts { total: seconds(300), response_start: None, idle: None, upgrade: Some(seconds(300)) },
         scale: ScaleSpec::KNATIVE,
@@ -104,5 +100,7 @@ pub(crate) fn spec() -> RevisionSpec {
             retention: seconds(0),
             progress_deadline: seconds(600),
         },
+        has_target: true,
+        ..ServiceSpec::named("svc")
     }
 }

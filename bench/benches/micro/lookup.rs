@@ -1,14 +1,16 @@
 //! The revision that a request is for, in an activator that has taken in a
 //! snapshot of many.
 
-use activator::{Activator, Config, Links, Sockets};
+use activator::config::{AuthServers, Config};
+use activator::serve::{self, Links};
+use activator::{Activator, Sockets};
 use criterion::Criterion;
 use http_proxy::message::trust::Trust;
 use http_proxy::server::worker::{Worker, Workers};
 use model::moment::Moment;
 use model::revision::RevisionId;
-use model::world::{Holding, Network, Path, Routes};
-use policy::world::{RevisionView, Snapshot};
+use model::service::{ServiceView, Snapshot};
+use model::world::{Holding, Routes};
 use runtime::net::fds::Budget;
 use runtime::shutdown::Shutdown;
 use runtime::telemetry::stats;
@@ -41,16 +43,11 @@ pub(crate) fn run(criterion: &mut Criterion) {
 async fn with(count: usize, shutdown: &Shutdown) -> Activator {
     let (holding, mut taken_in) = watch::channel(Arc::new(Holding::default()));
     let (sink, _) = stats::link();
-    let activator = Activator::new(Config::new("bench", Trust::nobody()), sink, holding);
+    let activator = Activator::with_config(Config::new("bench", Trust::nobody(), AuthServers::Nowhere), sink, holding);
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let (world, seen) = watch::channel(Arc::new(snapshot(count)));
     let links = Links { world: seen, workers: Workers::only(Worker::here(shutdown, Budget::unlimited())) };
-    tokio::spawn(activator::run(
-        activator.clone(),
-        Sockets { serving: vec![listener.into()] },
-        links,
-        shutdown.clone(),
-    ));
+    tokio::spawn(serve::run(activator.clone(), Sockets { serving: vec![listener.into()] }, links, shutdown.clone()));
     taken_in.wait_for(|held| held.version == 1).await.expect("it runs");
     drop(world);
     activator
@@ -58,4 +55,13 @@ async fn with(count: usize, shutdown: &Shutdown) -> Activator {
 
 fn host(number: usize) -> String {
     format!("service-{number:05}.default.example.com")
+}
+
+fn snapshot(count: usize) -> Snapshot {
+    let spec = Arc::new(super::decision::spec());
+    let view = Arc::new(ServiceView::new(spec, Moment::from_unix_millis(0)));
+    let id = |number| RevisionId::new("default", format!("service-{number:05}-00001"));
+    let revisions = (0..count).map(|number| (id(number), view.clone())).collect();
+    let hosts = (0..count).map(|number| (Arc::from(host(number)), id(number))).collect();
+    Snapshot { version: 1, revisions, routes: Routes { hosts, fallback: None } }
 }

@@ -2,7 +2,7 @@
 
 use crate::Simulation;
 use crate::load::{Demand, Load};
-use crate::scenario::{Durations, Hpa, NodeGroup, Pods, Policy, Requests, Setup, Variation};
+use crate::scenario::{Durations, Hpa, NodeGroup, Pods, Policy, Requests, Setup};
 use autoscaler::Autoscaler;
 use model::moment::Moment;
 use model::profile::Profile;
@@ -58,27 +58,40 @@ impl<'a> Simulation<'a> {
     /// A run before its first step.
     pub fn new(scenario: &'a Scenario) -> Simulation<'a> {
         let Scenario { load, demand, requests, policy, revision, pods, hpa, nodes } = scenario.clone();
-        let service = Arc::new((&revision).into());
-        Simulation::of(Arc::new(Setup {
-            habits: Default::default(),
-            load,
-            demand,
-            requests,
-            policy,
-            service,
-            pods,
-            hpa,
-            nodes,
-            start_cpu: 0,
-            doze_cost: 1.0,
-            variation: Variation::default(),
-            learned: Profile::default(),
-            overload: None,
-        }))
+        let setup = Setup::new(load, demand, requests, policy, (&revision).into());
+        Simulation::of(Arc::new(Setup { pods, hpa, nodes, ..setup }))
     }
 }
 
 /// Evaluates every revision that is due.
 pub fn due(autoscaler: &Autoscaler, now: Moment) -> Vec<Order> {
     autoscaler.evaluate_all_due(now).into_iter().map(Order::from).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const BASE: &str = "duration: 1m\nload: {constant: 3}\n";
+
+    #[test]
+    fn a_released_scenario_runs_as_its_file_does() {
+        for keys in ["container-concurrency: 1", "policy: hpa\nnodes.cpu: 1500m"] {
+            let yaml = format!("{BASE}{keys}");
+            let scenario = Scenario::parse(&yaml).unwrap();
+            let released = Simulation::new(&scenario).finish();
+            let current = crate::internal::run(&yaml).unwrap();
+            assert_eq!(released.timeline, current.timeline, "{keys}");
+            assert!(released.summary.peak_pods > 0, "{keys}");
+        }
+    }
+
+    #[test]
+    fn the_released_scenario_refuses_what_it_cannot_hold() {
+        for setting in ["request-duration: 1s..2s", "pod-start: 1s..2s", "first-pod-start: 9s", "profile: {start: 1s}"]
+        {
+            let error = Scenario::parse(&format!("{BASE}{setting}")).unwrap_err();
+            assert!(error.contains(setting.split(':').next().unwrap()), "{error}");
+        }
+    }
 }

@@ -4,9 +4,10 @@ use super::row::{Miss, Verdict, differs, int, list, same};
 use super::{Options, Tally};
 use policy::hpa::ConditionKind;
 use serde_json::{Map, Value, json};
+use simulator::Simulation;
 use simulator::internal::Change;
 use simulator::model::{EventKind, HpaSync, STEPS};
-use simulator::{Scenario, Simulation};
+use simulator::scenario::Setup;
 use std::io::{self, Write};
 use std::path::Path;
 use std::time::Duration;
@@ -30,8 +31,8 @@ pub(super) fn drive(path: &Path, _: &Options, out: &mut dyn Write) -> io::Result
 
 fn judge(row: &Value) -> Verdict {
     same("placement", row["cluster"]["placement"].as_str().unwrap_or(PLACEMENT), PLACEMENT)?;
-    let scenario = Scenario::parse(&scenario(row)?.to_string()).map_err(Miss::Differs)?;
-    let mut simulation = Simulation::new(&scenario);
+    let scenario = Setup::parse(&scenario(row)?.to_string()).map_err(|error| Miss::Differs(error.into_message()))?;
+    let mut simulation = Simulation::of(scenario.clone().into());
     let mut syncs = Vec::new();
     for (second, load) in scenario.load.seconds.iter().enumerate() {
         (0..STEPS).for_each(|_| _ = simulation.step());

@@ -3,10 +3,9 @@
 use super::NEVER;
 use model::moment::Moment;
 use model::revision::{Aggregation, Bounds, RevisionId, ScaleSpec, Timeouts, WindowSpec};
+use model::service::{Pod, PodState, ServiceSpec, ServiceView, Snapshot};
 use model::stat::{Stat, StatBatch};
-use model::world::{Network, Path, Routes};
-use policy::revision::RevisionSpec;
-use policy::world::{Pod, PodPhase, RevisionView, Snapshot};
+use model::world::Routes;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,11 +22,9 @@ pub fn id(name: &str) -> RevisionId {
 }
 
 /// A spec with Knative's defaults and this concurrency limit.
-pub fn spec(limit: u32) -> RevisionSpec {
+pub fn spec(limit: u32) -> ServiceSpec {
     let seconds = Duration::from_secs;
-    RevisionSpec {
-        service: "svc".into(),
-        configuration: "svc".into(),
+    ServiceSpec {
         container_concurrency: limit,
         timeouts: LONG_TIMEOUTS,
         scale: ScaleSpec { initial_scale: 0, activation_scale: 1, ..ScaleSpec::KNATIVE },
@@ -40,22 +37,23 @@ pub fn spec(limit: u32) -> RevisionSpec {
             retention: seconds(0),
             progress_deadline: seconds(60),
         },
+        has_target: true,
+        ..ServiceSpec::named("svc")
     }
 }
 
 /// A ready pod.
 pub fn pod(name: &str, address: SocketAddr) -> Pod {
-    Pod { name: name.into(), address, phase: PodPhase::Ready, since: EPOCH, start_took: None }
+    Pod::new(name.into(), address, PodState::Ready, EPOCH)
 }
 
 /// A revision whose requests go through the activator.
-pub fn view(spec: RevisionSpec, pods: impl IntoIterator<Item = Pod>) -> RevisionView {
-    let (spec, pods, network) = (Arc::new(spec), pods.into_iter().collect(), Network::default());
-    RevisionView { spec, pods, path: Path::Activator, path_since: EPOCH, trouble: None, without_room: 0, network }
+pub fn view(spec: ServiceSpec, pods: impl IntoIterator<Item = Pod>) -> ServiceView {
+    ServiceView { pods: pods.into_iter().collect(), ..ServiceView::new(Arc::new(spec), EPOCH) }
 }
 
 /// Version 1 of these revisions. Each has the host `NAME.example`.
-pub fn snapshot(revisions: impl IntoIterator<Item = (RevisionId, RevisionView)>) -> Snapshot {
+pub fn snapshot(revisions: impl IntoIterator<Item = (RevisionId, ServiceView)>) -> Snapshot {
     let revisions: std::collections::BTreeMap<_, _> =
         revisions.into_iter().map(|(id, view)| (id, Arc::new(view))).collect();
     let hosts = revisions.keys().map(|id| (format!("{}.example", id.name).into(), id.clone())).collect();

@@ -3,45 +3,34 @@
 
 use activator::Cluster;
 use model::revision::RevisionId;
-use policy::world::{Frontend, Frontends, PodPhase, Snapshot};
+use model::service::{OwnPort, PodState, Snapshot};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tests::support::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::sync::watch;
 
 fn unused_address() -> SocketAddr {
     std::net::TcpListener::bind("127.0.14.1:0").unwrap().local_addr().unwrap()
 }
 
-async fn in_cluster() -> TestActivator {
-    TestActivator::with(0, |config| config.cluster = Some(Cluster::new("cluster.local", "10.0.0.1"))).await
-}
-
 #[tokio::test]
 async fn a_recreated_revision_does_not_get_the_deleted_ones_requests() {
-    let (activator, app, frontends) = (in_cluster().await, App::start().await.address, watch::Sender::default());
-    activator.listen_per_revision(frontends.subscribe(), unused_address().ip());
-    let create = |uid: &str| {
-        let address = unused_address();
-        let without_sidecar = ["pod".into()].into();
-        let frontend = Frontend {
-            uid: uid.into(),
-            port: address.port(),
-            wait_limit: Duration::from_secs(300),
-            protocol: None,
-            without_sidecar,
-        };
-        frontends.send_replace(Arc::new(Frontends::from([(RevisionId::new("default", "rev"), Arc::new(frontend))])));
-        address
-    };
-    let old = create("first");
+    let app = App::start().await.address;
+    let mut activator = TestActivator::with(0, |config| {
+        config.cluster = Some(Cluster::new("cluster.local", "10.0.0.1"));
+        config.own_ports = Some(unused_address().ip());
+    })
+    .await;
+    activator.has_sidecar = Some(false);
+    let old = unused_address();
+    activator.port = Some(OwnPort { uid: "first".into(), number: old.port() });
     activator.ready(&[]).await;
     let mut held = send(old, GET).await;
     until("the request is held", || activator.held() == 1).await;
 
-    let new = create("second");
+    let new = unused_address();
+    activator.port = Some(OwnPort { uid: "second".into(), number: new.port() });
     activator.ready(&[("pod", app)]).await;
     assert!(read_head(&mut send(new, GET).await).await.starts_with("HTTP/1.1 200"));
     assert!(read_head(&mut held).await.contains("revision_removed"));
@@ -55,7 +44,7 @@ async fn two_thousand_revisions_follow_fifty_snapshots_a_second() {
     let mut snapshot = Snapshot::clone(&activator.snapshots.borrow());
     let awake = snapshot.revisions.values().next().unwrap().clone();
     let mut asleep = awake.clone();
-    Arc::make_mut(&mut asleep).pods[0].phase = PodPhase::Starting;
+    Arc::make_mut(&mut asleep).pods[0].state = PodState::Starting;
     let id = |index: usize| RevisionId::new("many", format!("rev-{index:04}"));
     snapshot.revisions.extend((0..2000).map(|index| (id(index), asleep.clone())));
     let mut ticks = tokio::time::interval(Duration::from_millis(20));
@@ -98,10 +87,14 @@ async fn an_upgrade_survives_a_refused_connection_and_a_handback() {
 async fn under_knative_only_a_tunnel_whose_app_stays_mute_hits_the_response_start_timeout() {
     pace_clock();
     let app = App::start().await.address;
-    let (pod, mut activator) = (TestSidecar::start(app, 0).await, TestActivator::start(0).await);
-    activator.spec.timeouts.response_start = Some(Duration::from_secs(1));
-    activator.ready(&[("pod", pod.address)]).await;
-    let open = async || {
+    let pod = TestSidecar::start(app, 0).await;
+    let start = async |time_out_mute_tunnels| {
+        let mut activator = TestActivator::with(0, |config| config.time_out_mute_tunnels = time_out_mute_tunnels).await;
+        activator.spec.timeouts.response_start = Some(Duration::from_secs(1));
+        activator.ready(&[("pod", pod.address)]).await;
+        activator
+    };
+    let open = async |activator: &TestActivator| {
         let mut client = send(activator.address, UPGRADE).await;
         assert!(read_head(&mut client).await.starts_with("HTTP/1.1 101"));
         client
@@ -110,12 +103,13 @@ async fn under_knative_only_a_tunnel_whose_app_stays_mute_hits_the_response_star
         client.write_u8(7).await.unwrap();
         assert_eq!(client.read_u8().await.unwrap(), 7);
     };
-    let mut by_default = open().await;
-    activator.time_out_mute_tunnels();
-    let mut started = open().await;
+    let plain = start(false).await;
+    let under_knative = start(true).await;
+    let mut by_default = open(&plain).await;
+    let mut started = open(&under_knative).await;
     echo(&mut started).await;
 
-    let mut mute = open().await;
+    let mut mute = open(&under_knative).await;
     assert!(tokio::time::timeout(TIMEOUT, mute.read_u8()).await.unwrap().is_err());
     echo(&mut by_default).await;
     echo(&mut started).await;

@@ -2,7 +2,6 @@
 
 use activator::Cluster;
 use http_proxy::net::tls::upstream::Roots;
-use policy::world::Snapshot;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use std::net::{Ipv4Addr, SocketAddr};
 use tempfile::TempDir;
@@ -59,11 +58,11 @@ impl Pod {
 async fn start(roots: &Roots, pod: &Pod) -> TestActivator {
     let mut cluster = Cluster::new("cluster.local", "10.0.0.1");
     cluster.probing.answer_max = NEVER;
-    let activator = TestActivator::with(0, |config| config.cluster = Some(cluster)).await;
-    activator.verify_pods(roots.clone());
-    // The revision is older than the roots, so it is removed and added again.
-    activator.apply(Snapshot::default()).await;
-    until("the revision is gone", || activator.load().is_empty()).await;
+    let activator = TestActivator::with(0, |config| {
+        config.cluster = Some(cluster);
+        config.pod_roots = Some(roots.clone());
+    })
+    .await;
     activator.ready(&[("pod", pod.address)]).await;
     activator
 }

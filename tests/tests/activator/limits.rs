@@ -1,8 +1,8 @@
 //! Queue limits and timeouts, and the response that each produces.
 
 use model::compat::Compat;
+use model::service::PodState;
 use model::world::{Path, Trouble, TroubleKind};
-use policy::world::PodPhase;
 use runtime::net::fds::Budget;
 use std::time::Duration;
 use tests::support::wire::frames;
@@ -26,7 +26,7 @@ async fn slow_pod(compat: Compat) -> TestSidecar {
 }
 
 async fn started_late(
-    change: impl FnOnce(&mut activator::Config),
+    change: impl FnOnce(&mut activator::config::Config),
     compat: Compat,
 ) -> (String, Duration, TestActivator) {
     let pod = slow_pod(compat).await;
@@ -170,7 +170,7 @@ async fn while_starts_fail_one_request_at_a_time_tries_again() {
     let mut held = try_again().await;
     assert_eq!(activator.held(), 1);
     refused("first").await;
-    activator.publish(&[("p", pod.address, PodPhase::Starting)], Path::Activator, trouble("first")).await;
+    activator.publish(&[("p", pod.address, PodState::Starting)], Path::Activator, trouble("first")).await;
     assert_eq!(activator.held(), 1, "the same again is no news");
     activator.publish(&[], Path::Activator, trouble("second")).await;
     assert!(read_until(&mut held, "second").await.starts_with("HTTP/1.1 503"));

@@ -3,9 +3,9 @@
 use activator::Cluster;
 use model::compat::Compat;
 use model::revision::RevisionId;
+use model::service::{Pod, PodState, ServiceView, Snapshot};
 use model::world::Path;
 use policy::discovery::mesh::MeshMode;
-use policy::world::{Pod, PodPhase, RevisionView, Snapshot};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -43,14 +43,14 @@ fn addresses(numbers: impl IntoIterator<Item = usize>) -> BTreeSet<Arc<str>> {
     numbers.into_iter().map(|number| format!("10.1.0.{number}").into()).collect()
 }
 
-async fn show(activator: &TestActivator, pods: &[(SocketAddr, PodPhase)]) {
+async fn show(activator: &TestActivator, pods: &[(SocketAddr, PodState)]) {
     let names: Vec<String> = pods.iter().map(|(address, _)| format!("pod-{address}")).collect();
     let pods: Vec<_> = names.iter().zip(pods).map(|(name, pod)| (name.as_str(), pod.0, pod.1)).collect();
     activator.publish(&pods, Path::Activator, None).await;
 }
 
-fn ready<'a>(pods: impl IntoIterator<Item = &'a App>) -> Vec<(SocketAddr, PodPhase)> {
-    pods.into_iter().map(|pod| (pod.address, PodPhase::Ready)).collect()
+fn ready<'a>(pods: impl IntoIterator<Item = &'a App>) -> Vec<(SocketAddr, PodState)> {
+    pods.into_iter().map(|pod| (pod.address, PodState::Ready)).collect()
 }
 
 async fn stock(count: usize, work: Duration) -> Vec<App> {
@@ -147,7 +147,7 @@ async fn pods_with_our_sidecar_are_shared_except_in_strict_mode() {
             apps.push(app);
         }
         for activator in &fleet {
-            show(activator, &pods.iter().map(|pod| (pod.address, PodPhase::Ready)).collect::<Vec<_>>()).await;
+            show(activator, &pods.iter().map(|pod| (pod.address, PodState::Ready)).collect::<Vec<_>>()).await;
         }
         has_pods(&fleet, if compat == Compat::Better { &[2, 2] } else { &[1, 1] }).await;
         let inside = || apps.iter().map(|app| app.in_flight()).sum::<usize>();
@@ -184,7 +184,7 @@ async fn a_pod_that_passes_its_probe_gets_requests_before_the_platform_reports_i
     let pod = App::knative_pod(ANY_PORT, QUICK).await;
     pod.set_ready(false);
     let activator = start(0, 1, |_| {}, Compat::Better).await;
-    show(&activator, &[(pod.address, PodPhase::Starting)]).await;
+    show(&activator, &[(pod.address, PodState::Starting)]).await;
     let client = tokio::spawn({
         let address = activator.address;
         async move { read_until(&mut send(address, &get("x")).await, "\r\n\r\nok").await }
@@ -205,11 +205,11 @@ async fn a_pod_that_passes_its_probe_gets_requests_before_the_platform_reports_i
     let pod = App::knative_pod(ANY_PORT, QUICK).await;
     let mut activator = start(0, 1, |_| {}, Compat::Better).await;
     activator.network.trust_probe = false;
-    show(&activator, &[(pod.address, PodPhase::Starting)]).await;
+    show(&activator, &[(pod.address, PodState::Starting)]).await;
     let _client = send(activator.address, &get("x")).await;
     until("it is asked", || pod.probes() > 5).await;
     assert_eq!((activator.held(), pod.by_path(Counter::received).len()), (1, 0));
-    show(&activator, &[(pod.address, PodPhase::Ready)]).await;
+    show(&activator, &[(pod.address, PodState::Ready)]).await;
     until("it has the request", || pod.by_path(Counter::received).len() == 1).await;
 }
 
@@ -228,11 +228,11 @@ async fn a_hanging_probe_delays_other_pods_only_in_strict_mode() {
         late.set_ready(false);
         let activator = start(0, 0, |_| {}, compat).await;
         let began = Instant::now();
-        show(&activator, &[(silent, PodPhase::Ready), (pod.address, PodPhase::Ready)]).await;
+        show(&activator, &[(silent, PodState::Ready), (pod.address, PodState::Ready)]).await;
         ask(&activator, "x", 1).await;
         took.push(began.elapsed());
         // In the reference's period, and no round begins before the last has ended.
-        show(&activator, &[(late.address, PodPhase::Ready)]).await;
+        show(&activator, &[(late.address, PodState::Ready)]).await;
         let began = Instant::now();
         until("it is asked again", || late.probes() > 3).await;
         let most = began.elapsed().as_millis() / EVERY.as_millis() + 2;
@@ -296,13 +296,13 @@ async fn pods_behind_a_mesh_are_reached_through_the_private_service() {
         let mut activator = start(0, 2, |cluster| cluster.probing.mesh = mesh, compat).await;
         activator.network.activators = addresses(0..2);
         activator.network.private_service = Some(service.address);
-        let dead = [closed_address(), closed_address(), closed_address()].map(|address| (address, PodPhase::Ready));
+        let dead = [closed_address(), closed_address(), closed_address()].map(|address| (address, PodState::Ready));
         show(&activator, &dead).await;
         ask(&activator, "x", 30).await;
         assert_eq!(service.by_path(Counter::max_in_flight)["x"], 3, "{compat:?}, {mesh:?}");
         // One more pod behind it, and no other activator.
         activator.network.activators = addresses([0]);
-        show(&activator, &[&dead[..], &[(closed_address(), PodPhase::Ready)]].concat()).await;
+        show(&activator, &[&dead[..], &[(closed_address(), PodState::Ready)]].concat()).await;
         ask(&activator, "y", 60).await;
         assert_eq!(service.by_path(Counter::max_in_flight)["y"], 8, "{compat:?}, {mesh:?}");
         // Nothing is behind it.
@@ -319,7 +319,7 @@ async fn reachable_pods_replace_the_private_service() {
     let (service, address) = (App::knative_pod(ANY_PORT, QUICK).await, closed_address());
     let mut activator = start(0, 1, |_| {}, Compat::Better).await;
     activator.network.private_service = Some(service.address);
-    show(&activator, &[(address, PodPhase::Ready)]).await;
+    show(&activator, &[(address, PodState::Ready)]).await;
     ask(&activator, "x", 3).await;
     assert_eq!(service.by_path(Counter::received)["x"], 3);
     let pod = App::knative_pod(address, QUICK).await;
@@ -347,7 +347,7 @@ async fn without_a_mesh_ready_pods_need_no_probe_and_ours_are_shared() {
         apps.push(app);
     }
     for activator in &activators {
-        show(activator, &pods.iter().map(|pod| (pod.address, PodPhase::Ready)).collect::<Vec<_>>()).await;
+        show(activator, &pods.iter().map(|pod| (pod.address, PodState::Ready)).collect::<Vec<_>>()).await;
     }
     let mut clients = Vec::new();
     for _ in 0..2 {
@@ -380,7 +380,7 @@ async fn probes_are_bounded_and_hanging_pods_do_not_starve_others() {
     let view = |pods: Vec<Pod>| Arc::new(fixtures::view(activator.spec.clone(), pods));
     let pod = |address: SocketAddr| fixtures::pod(&format!("pod-{address}"), address);
     let silent = |revision: u8| (1..=100).map(|n| pod(([127, 77, revision, n], port).into())).collect();
-    let mut revisions: BTreeMap<RevisionId, Arc<RevisionView>> =
+    let mut revisions: BTreeMap<RevisionId, Arc<ServiceView>> =
         (0..7).map(|n| (RevisionId::new("default", format!("silent-{n}")), view(silent(n)))).collect();
     activator.apply(Snapshot { revisions: revisions.clone(), ..Snapshot::default() }).await;
     until("all that may be are out", || connections.in_flight() > OUT_MAX * 3 / 4).await;

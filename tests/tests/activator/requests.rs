@@ -1,8 +1,8 @@
 //! The activator's request path over real sockets: snapshots in, real sidecars
 //! and apps behind it.
 
+use model::service::PodState;
 use model::world::{Path, Trouble, TroubleKind};
-use policy::world::PodPhase;
 use std::time::Duration;
 use tests::support::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -17,7 +17,7 @@ async fn a_request_at_zero_is_held_reported_immediately_and_served_when_a_pod_is
     let poke = timeout(TIMEOUT, activator.stats.next()).await.unwrap().unwrap();
     assert!(poke.poke && poke.stats[0].1.average_concurrency == 1.0, "{poke:?}");
     until("it is held", || activator.held() == 1).await;
-    activator.publish(&[("p", pod.address, PodPhase::Starting)], Path::Activator, None).await;
+    activator.publish(&[("p", pod.address, PodState::Starting)], Path::Activator, None).await;
     assert_eq!((activator.held(), app.received()), (1, 0), "no request reaches a pod that is not ready");
     app.release();
     activator.ready(&[("p", pod.address)]).await;
@@ -236,7 +236,7 @@ async fn on_the_direct_path_requests_are_neither_held_nor_counted_here() {
     pace_clock();
     let (app, pod) = TestSidecar::gated(0).await;
     let mut activator = TestActivator::start(0).await;
-    activator.publish(&[("p", pod.address, PodPhase::Ready)], Path::Direct, None).await;
+    activator.publish(&[("p", pod.address, PodState::Ready)], Path::Direct, None).await;
     let mut client = send(activator.address, GET).await;
     until("it is at the app", || app.in_flight() == 1).await;
     app.release();
@@ -264,7 +264,7 @@ async fn a_terminating_pod_is_held_until_its_last_request_has_ended() {
     activator.ready(&[("p", pod.address)]).await;
     let mut client = send(activator.address, GET).await;
     until("it is at the app", || app.in_flight() == 1).await;
-    activator.publish(&[("p", pod.address, PodPhase::Terminating)], Path::Activator, None).await;
+    activator.publish(&[("p", pod.address, PodState::Terminating)], Path::Activator, None).await;
     let version = activator.snapshots.borrow().version;
     assert!(!activator.holding.borrow().has_let_go("p", version));
     let waiting = send(activator.address, GET).await;
@@ -334,7 +334,7 @@ async fn the_first_request_at_zero_is_reported_again_until_a_pod_exists() {
     assert!(told[3] >= Duration::from_millis(650), "not without a bound: {told:?}");
     assert!(counted < 1.001, "it is counted once, not {counted} times");
     let nowhere = "127.0.0.1:1".parse().unwrap();
-    activator.publish(&[("p", nowhere, PodPhase::Starting)], Path::Activator, None).await;
+    activator.publish(&[("p", nowhere, PodState::Starting)], Path::Activator, None).await;
     // One may be on its way; reports go on.
     let quiet = Instant::now() + Duration::from_millis(1500);
     let mut late = 0;

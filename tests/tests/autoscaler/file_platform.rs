@@ -1,10 +1,10 @@
 //! The file platform: activators and autoscalers that stand alone, their file
 //! rewritten under load, and the whole loop over several processes.
 
-use platform::file::snapshots;
-use policy::world::Snapshot;
+use model::service::Snapshot;
 use runtime::clock;
 use runtime::net::fds::Budget;
+use snapshot_file::follow::follow;
 use snapshot_file::{Health, Source};
 use std::net::SocketAddr;
 use std::path::Path;
@@ -17,7 +17,6 @@ use tests::support::*;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
-use tokio_util::sync::CancellationToken;
 
 /// What the revision says beside its pods, so that the loop takes seconds.
 const REVISION: &str = "  containerConcurrency: 1
@@ -52,7 +51,7 @@ struct Follower {
 
 impl Follower {
     async fn start(path: &Path) -> Follower {
-        let followed = snapshots(Source { path: path.to_owned(), now: clock::now }, CancellationToken::new());
+        let (followed, _routes) = follow(Source { path: path.to_owned(), now: clock::now }, std::future::pending());
         let activator = TestActivator::empty(Budget::unlimited(), |_| {}).await;
         let mut world = followed.world.clone();
         let first = timeout(TIMEOUT, world.wait_for(|world| world.version > 0)).await.unwrap().unwrap().clone();

@@ -1,6 +1,8 @@
 //! KEDA's external scaler, called by Python's grpcio, with a real activator that holds requests.
 
-use autoscaler::{Autoscaler, Config, Links, keda};
+use autoscaler::scaler::task::{self, Links};
+use autoscaler::{Autoscaler, Config, keda};
+use model::service::Order;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use runtime::shutdown::Shutdown;
 use runtime::telemetry::stats;
@@ -101,14 +103,14 @@ async fn a_request_at_zero_is_pushed_before_the_stream_looks_again() {
     pace_clock();
     let snapshot = fixtures::snapshot([(fixtures::id("rev"), fixtures::view(fixtures::spec(0), []))]);
     let (_world, world) = watch::channel(Arc::new(snapshot));
-    let (orders, _given) = mpsc::channel(16);
+    let (orders, _given) = mpsc::channel::<Order>(16);
     let (sink, stats) = stats::link();
     let autoscaler = Autoscaler::new(Config { tick: NEVER, ..Config::default() });
     let listener = tokio::net::TcpListener::bind(ANY_PORT).await.unwrap();
     let address = listener.local_addr().unwrap();
     let settings = keda::Settings { tls: None, streams_max: 1 };
-    tokio::spawn(keda::serve(listener, autoscaler.clone(), world.clone(), settings, Shutdown::new()));
-    tokio::spawn(autoscaler::run(autoscaler, Links { world, orders, stats }, Shutdown::new()));
+    tokio::spawn(keda::server::serve(listener, autoscaler.clone(), world.clone(), settings, Shutdown::new()));
+    tokio::spawn(task::run(autoscaler, Links { snapshots: world, orders, stats: Some(stats) }, Shutdown::new()));
 
     let mut call = h2c::request("POST", "/externalscaler.ExternalScaler/StreamIsActive");
     call.headers_mut().insert("content-type", "application/grpc".parse().unwrap());

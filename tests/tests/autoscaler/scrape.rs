@@ -1,13 +1,13 @@
 //! Scraped and pushed pod stats.
 
+use autoscaler::scaler::task::{self, Links};
 use autoscaler::stats::scrape::{self, Settings};
-use autoscaler::{Autoscaler, Config, Links};
+use autoscaler::{Autoscaler, Config};
 use model::compat::Compat;
 use model::revision::{Aggregation, Bounds, ScaleSpec, Timeouts, WindowSpec};
+use model::service::{Order, Pod, ServiceSpec, ServiceView, Snapshot};
 use model::stat::StatBatch;
 use model::world::Path;
-use policy::revision::RevisionSpec;
-use policy::world::{Pod, RevisionView, Snapshot};
 use runtime::clock;
 use runtime::net::fds::Budget;
 use runtime::shutdown::Shutdown;
@@ -33,9 +33,7 @@ async fn pod(number: usize) -> Pod {
 
 fn snapshot(pods: Vec<Pod>) -> Arc<Snapshot> {
     let limit = Duration::from_secs(300);
-    let spec = RevisionSpec {
-        service: "rev".into(),
-        configuration: "rev".into(),
+    let spec = ServiceSpec {
         container_concurrency: 0,
         timeouts: Timeouts { total: limit, response_start: None, idle: None, upgrade: None },
         scale: ScaleSpec { stable_window: WINDOW, ..ScaleSpec::KNATIVE },
@@ -48,8 +46,10 @@ fn snapshot(pods: Vec<Pod>) -> Arc<Snapshot> {
             retention: Duration::ZERO,
             progress_deadline: limit,
         },
+        has_target: true,
+        ..ServiceSpec::named("rev")
     };
-    let view = RevisionView { path: Path::Direct, ..fixtures::view(spec, pods) };
+    let view = ServiceView { path: Path::Direct, ..fixtures::view(spec, pods) };
     Arc::new(fixtures::snapshot([(fixtures::id("rev"), view)]))
 }
 
@@ -71,15 +71,15 @@ async fn mixed(compat: Compat) -> Vec<f64> {
     let pods = futures::future::join_all((0..4).map(pod)).await;
     let port = pods[0].address.port();
     let (_world, world) = watch::channel(snapshot(pods));
-    let (orders, mut given) = mpsc::channel(16);
+    let (orders, mut given) = mpsc::channel::<Order>(16);
     tokio::spawn(async move { while given.recv().await.is_some() {} });
     let (sink, stats) = stats::link();
     let tick = Duration::from_secs(1);
     let after_reports = Duration::from_millis(500);
     let autoscaler = Autoscaler::new(Config { compat, tick, after_reports, ..Config::default() });
     let shutdown = Shutdown::new();
-    let links = Links { world, orders, stats };
-    tokio::spawn(autoscaler::run(autoscaler.clone(), links, shutdown.clone()));
+    let links = Links { snapshots: world, orders, stats: Some(stats) };
+    tokio::spawn(task::run(autoscaler.clone(), links, shutdown.clone()));
     let settings = Settings { port, ..Settings::new(compat) };
     tokio::spawn(scrape::run(autoscaler.clone(), settings, Budget::unlimited(), shutdown.clone()));
     until("the first decision", || stable(&autoscaler).is_some()).await;

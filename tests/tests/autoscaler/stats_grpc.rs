@@ -1,13 +1,11 @@
 //! The gRPC stats stream from activator to autoscaler: delivery, reconnection and limits.
 
-#![allow(deprecated, reason = "the released stream client can send pre-encoded messages")]
-
 use crate::support::{call, push_stats};
 use activator::stats::grpc as client;
-use autoscaler::stats::grpc::{self, Limits};
+use autoscaler::stats::grpc::intake::Intake;
+use autoscaler::stats::grpc::{self, Access, Limits};
 use http_proxy::protocol::grpc::CallError;
 use model::stat::StatBatch;
-use plumbing::protocol::grpc::stream::{Event, Opening, Stream};
 use proto::report::{Batch, REPORT};
 use runtime::clock;
 use runtime::shutdown::Shutdown;
@@ -15,8 +13,9 @@ use runtime::telemetry::stats::{self, StatSink, StatSource};
 use std::net::SocketAddr;
 use std::time::Duration;
 use tests::support::fixtures::batch;
+use tests::support::wire::grpc::{Event, Stream};
 use tests::support::*;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -33,7 +32,7 @@ impl Ingest {
         let address = listener.local_addr().unwrap();
         let (sink, stats) = stats::link();
         let shutdown = Shutdown::new();
-        tokio::spawn(grpc::serve(listener, sink, limits, shutdown.clone()));
+        tokio::spawn(grpc::accept(listener, Intake::Link(sink), limits, Access::Open, shutdown.clone()));
         Ingest { address, stats, shutdown }
     }
 
@@ -182,10 +181,8 @@ async fn an_activator_flushes_its_stats_at_shutdown() {
     }
 }
 
-async fn report(address: SocketAddr) -> Stream<TcpStream> {
-    let stream = TcpStream::connect(address).await.unwrap();
-    let opening = Opening { authority: "autoscaler", path: REPORT, user_agent: "test/1", message_max: 64 };
-    Stream::open(stream, opening).await.unwrap()
+async fn report(address: SocketAddr) -> Stream {
+    Stream::open(address, REPORT).await.unwrap()
 }
 
 fn message(number: u64) -> Vec<u8> {

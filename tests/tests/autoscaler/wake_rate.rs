@@ -1,9 +1,10 @@
 //! Scaling from zero on the requests-per-second metric.
 
-use autoscaler::{Autoscaler, Config, Links};
+use autoscaler::scaler::task::{self, Links};
+use autoscaler::{Autoscaler, Config};
 use model::revision::Metric;
+use model::service::{Order, Snapshot};
 use model::stat::StatBatch;
-use policy::world::{Order, Snapshot};
 use runtime::clock;
 use runtime::shutdown::Shutdown;
 use runtime::telemetry::stats::{self, StatSink, StatSource};
@@ -81,7 +82,11 @@ async fn the_first_request_after_idle_windows_wakes_at_once_each_time() {
     let (orders, given) = mpsc::channel(16);
     let (want, mut wanted) = watch::channel(0);
     let (sink, stats) = stats::link();
-    tokio::spawn(autoscaler::run(Autoscaler::new(Config::default()), Links { world, orders, stats }, Shutdown::new()));
+    tokio::spawn(task::run(
+        Autoscaler::new(Config::default()),
+        Links { snapshots: world, orders, stats: Some(stats) },
+        Shutdown::new(),
+    ));
     tokio::spawn(follow_orders(given, want));
     tokio::spawn(host(publish, wanted.clone(), sink.clone()));
     for round in 0..ROUNDS {

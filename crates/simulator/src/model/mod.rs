@@ -66,7 +66,8 @@ enum Scaler {
 
 impl<'a> Simulation<'a> {
     /// A run before its first step.
-    pub(crate) fn of(scenario: Arc<Setup>) -> Simulation<'a> {
+    #[doc(hidden)]
+    pub fn of(scenario: Arc<Setup>) -> Simulation<'a> {
         let scaler = match scenario.policy {
             Policy::Zeroscale { compat, silence, burst_reports } => {
                 let config = autoscaler::Config { compat, silence, ..autoscaler::Config::default() };

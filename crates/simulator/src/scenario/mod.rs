@@ -29,21 +29,22 @@ pub const PODS_MAX: u32 = 10_000;
 
 /// Everything that determines a run.
 #[derive(Clone, Debug)]
-pub(crate) struct Setup {
+#[doc(hidden)]
+pub struct Setup {
     pub(crate) habits: habits::Habits,
     /// The offered load.
-    pub(crate) load: Load,
+    pub load: Load,
     /// What the load was given as. A CPU load is the pods' usage as it stands; otherwise usage
     /// follows from the requests in progress.
     pub(crate) demand: Demand,
     /// How requests arrive and wait.
-    pub(crate) requests: Requests,
+    pub requests: Requests,
     /// What decides the number of pods.
     pub(crate) policy: Policy,
     /// The service's concurrency limit and scaling settings.
     pub(crate) service: Arc<ServiceSpec>,
     /// The pods.
-    pub(crate) pods: Pods,
+    pub pods: Pods,
     /// The settings of the HPA algorithm.
     pub(crate) hpa: Hpa,
     /// The nodes; without them there is room for every pod.
@@ -56,6 +57,28 @@ pub(crate) struct Setup {
     /// What the autoscaler has learned before the run.
     pub(crate) learned: Profile,
     pub(crate) overload: Option<overload::Overload>,
+}
+
+impl Setup {
+    /// A run without nodes, in which all requests take the same time.
+    pub fn new(load: Load, demand: Demand, requests: Requests, policy: Policy, service: ServiceSpec) -> Setup {
+        Setup {
+            habits: habits::Habits::default(),
+            load,
+            demand,
+            requests,
+            policy,
+            service: Arc::new(service),
+            pods: Pods::default(),
+            hpa: Hpa::default(),
+            nodes: None,
+            start_cpu: 0,
+            doze_cost: 1.0,
+            variation: Variation::default(),
+            learned: Profile::default(),
+            overload: None,
+        }
+    }
 }
 
 /// How requests and starts differ from their means.

@@ -28,7 +28,7 @@ impl Setup {
     ///
     /// # Errors
     /// A message that names the line and the key.
-    pub(crate) fn parse(yaml: &str) -> Result<Setup, InputError> {
+    pub fn parse(yaml: &str) -> Result<Setup, InputError> {
         let document = Document::parse("scenario", yaml)?;
         Setup::read(&document, &Profile::read(&document, None, scaling::default_unit(&document)?)?)
     }

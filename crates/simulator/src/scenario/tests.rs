@@ -27,14 +27,6 @@ fn shapes_add_up_and_rates_become_concurrency() {
 }
 
 #[test]
-fn the_released_scenario_refuses_what_it_cannot_hold() {
-    for setting in ["request-duration: 1s..2s", "pod-start: 1s..2s", "first-pod-start: 9s", "profile: {start: 1s}"] {
-        let error = Scenario::parse(&format!("{BASE}{setting}")).unwrap_err();
-        assert!(error.contains(setting.split(':').next().unwrap()), "{error}");
-    }
-}
-
-#[test]
 fn errors_name_the_line_and_the_key() {
     for (yaml, expected) in [
         ("windw: 6s", "scenario:3: windw: unknown key; did you mean `window`?"),

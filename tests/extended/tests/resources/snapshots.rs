@@ -1,8 +1,8 @@
 //! A burst while the platform announces pods piece by piece, half of them not
 //! ready, some taken out and put in again.
 
+use model::service::PodState;
 use model::world::Path;
-use policy::world::PodPhase;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -103,12 +103,12 @@ async fn a_burst_is_served_by_all_pods_as_they_come_and_go() {
         let shown: Vec<_> = (0..announced)
             .filter(|n| away != Some(*n))
             .map(|n| match n {
-                n if n < READY => (names[n].as_str(), pods[n].address, PodPhase::Ready),
+                n if n < READY => (names[n].as_str(), pods[n].address, PodState::Ready),
                 n if n % 10 == 0 => {
                     let at = READY + (n - READY) / 10;
-                    (names[n].as_str(), pods[at].address, PodPhase::Ready)
+                    (names[n].as_str(), pods[at].address, PodState::Ready)
                 }
-                n => (names[n].as_str(), nobody, PodPhase::Starting),
+                n => (names[n].as_str(), nobody, PodState::Starting),
             })
             .collect();
         activator.publish(&shown, Path::Activator, None).await;

@@ -2,15 +2,14 @@
 
 use autoscaler::scaler::schedule::Schedule;
 use autoscaler::{Autoscaler, Config};
-use extended::simulation::loads::{self, COST_MAX, Clients, Load, Pair, Second, Setting, run, shapes};
+use extended::simulation::loads::{COST_MAX, Clients, Load, Pair, Second, Setting, run, shapes};
 use model::compat::Compat;
 use model::moment::Moment;
 use model::revision::{Aggregation, Bounds, Metric, RevisionId, ScaleSpec, Timeouts, WindowSpec};
+use model::service::{Order, Pod, PodState, ServiceSpec, ServiceView, Snapshot};
 use model::stat::{Stat, StatBatch};
-use model::world::{Network, Path};
+use model::world::Path;
 use policy::load::timeline::Timeline;
-use policy::revision::RevisionSpec;
-use policy::world::{Order, Pod, PodPhase, RevisionView, Snapshot};
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::process::Command;
@@ -154,7 +153,7 @@ fn the_first_request_wakes_at_once_whatever_the_metric() {
 struct Bench {
     autoscaler: Autoscaler,
     id: RevisionId,
-    spec: RevisionSpec,
+    spec: ServiceSpec,
     pods: Vec<Pod>,
     path: Path,
     version: u64,
@@ -162,9 +161,7 @@ struct Bench {
 
 impl Bench {
     fn new(config: Config) -> Bench {
-        let spec = RevisionSpec {
-            service: "s".into(),
-            configuration: "s".into(),
+        let spec = ServiceSpec {
             container_concurrency: 10,
             timeouts: Timeouts { total: Duration::from_secs(300), response_start: None, idle: None, upgrade: None },
             scale: ScaleSpec { target: 7.0, total: 10.0, initial_scale: 0, ..ScaleSpec::KNATIVE },
@@ -181,6 +178,8 @@ impl Bench {
                 retention: Duration::ZERO,
                 progress_deadline: Duration::from_secs(600),
             },
+            has_target: true,
+            ..ServiceSpec::named("s")
         };
         Bench {
             autoscaler: Autoscaler::new(config),
@@ -196,39 +195,30 @@ impl Bench {
         Bench::new(Config::default())
     }
 
-    fn pods(&mut self, phases: &[PodPhase]) {
-        let pod = |(at, &phase): (usize, &PodPhase)| Pod {
-            name: format!("p{at}").into(),
-            address: SocketAddr::from((Ipv4Addr::LOCALHOST, 1)),
-            phase,
-            since: second(0),
-            start_took: None,
-        };
+    fn pods(&mut self, phases: &[PodState]) {
+        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
+        let pod = |(at, &state): (usize, &PodState)| Pod::new(format!("p{at}").into(), address, state, second(0));
         self.pods = phases.iter().enumerate().map(pod).collect();
     }
 
     fn publish(&mut self, now: Moment) -> Vec<Order> {
         self.version += 1;
-        let view = RevisionView {
-            spec: Arc::new(self.spec.clone()),
+        let view = ServiceView {
             pods: self.pods.clone(),
             path: self.path,
-            path_since: second(0),
-            trouble: None,
-            without_room: 0,
-            network: Network::default(),
+            ..ServiceView::new(Arc::new(self.spec.clone()), second(0))
         };
         let revisions = BTreeMap::from([(self.id.clone(), Arc::new(view))]);
-        self.autoscaler.follow(&Snapshot { version: self.version, revisions, ..Snapshot::default() }, now);
-        loads::due(&self.autoscaler, now)
+        self.autoscaler.apply(&Snapshot { version: self.version, revisions, ..Snapshot::default() }, now);
+        self.autoscaler.evaluate_all_due(now)
     }
 
     /// A second's reports, by name, and a decision after them.
     fn second(&mut self, at: i64, stats: &[(&str, f64)]) -> Option<Order> {
         let stats = stats.iter().map(|&(name, inside)| (self.id.clone(), stat(name, inside))).collect();
-        self.autoscaler.ingest(&StatBatch { at: second(at), stats, poke: false }, second(at));
+        self.autoscaler.record_stats(&StatBatch { at: second(at), stats, poke: false }, second(at));
         self.autoscaler.tick();
-        loads::due(&self.autoscaler, second(at) + Duration::from_millis(100)).pop()
+        self.autoscaler.evaluate_all_due(second(at) + Duration::from_millis(100)).pop()
     }
 }
 
@@ -256,13 +246,13 @@ fn a_restart_at_zero_loses_no_wake() {
     new.autoscaler.restore(saved);
     new.publish(second(5));
     let poke = StatBatch { at: second(6), stats: vec![(new.id.clone(), stat("activator", 1.0))], poke: false };
-    let orders = new.autoscaler.ingest(&poke, second(6));
+    let orders = new.autoscaler.record_stats(&poke, second(6));
     assert_eq!(orders.first().map(|order| order.wanted), Some(1));
     // Or it has ordered a pod already, which starts: it is not taken back.
     let saved = new.autoscaler.save(second(7));
     let mut third = Bench::better();
     third.autoscaler.restore(saved);
-    third.pods(&[PodPhase::Starting]);
+    third.pods(&[PodState::Starting]);
     let orders = third.publish(second(11));
     assert_eq!(orders.first().map(|order| order.wanted), Some(1));
     assert_eq!(third.second(12, &[("activator", 1.0)]).map(|order| order.wanted), Some(1));
@@ -272,7 +262,7 @@ fn a_restart_at_zero_loses_no_wake() {
 fn reports_that_do_not_come_are_not_zero_and_not_for_ever() {
     for (compat, after_20) in [(Compat::Better, 2), (Compat::Strict, 1)] {
         let mut bench = Bench::new(Config { compat, ..Config::default() });
-        bench.pods(&[PodPhase::Ready; 2]);
+        bench.pods(&[PodState::Ready; 2]);
         bench.publish(second(0));
         let mut wanted = BTreeMap::new();
         for at in 1..300 {
@@ -280,7 +270,7 @@ fn reports_that_do_not_come_are_not_zero_and_not_for_ever() {
             let pods = bench.pods.len().min(2);
             let stats = if at <= 100 { &all[..] } else { &all[..pods] };
             if let Some(order) = bench.second(at, stats) {
-                bench.pods(&vec![PodPhase::Ready; order.wanted as usize]);
+                bench.pods(&vec![PodState::Ready; order.wanted as usize]);
                 bench.path = order.path;
                 bench.publish(second(at));
                 wanted.insert(at, order.wanted);
@@ -296,14 +286,14 @@ fn reports_that_do_not_come_are_not_zero_and_not_for_ever() {
 #[test]
 fn pods_without_work_go_first() {
     let mut bench = Bench::better();
-    bench.pods(&[PodPhase::Ready; 4]);
+    bench.pods(&[PodState::Ready; 4]);
     bench.publish(second(0));
     let stats = [("p0", 0.0), ("p1", 5.0), ("p2", 0.0), ("p3", 1.5)];
     let last = (1..=80).filter_map(|at| bench.second(at, &stats)).find(|order| order.wanted < 4).unwrap();
     let names: Vec<&str> = last.go_first.iter().map(|name| &**name).collect();
     assert_eq!((last.wanted, names), (2, vec!["p2", "p0"]));
     let mut strict = Bench::new(Config { compat: Compat::Strict, ..Config::default() });
-    strict.pods(&[PodPhase::Ready; 4]);
+    strict.pods(&[PodState::Ready; 4]);
     strict.publish(second(0));
     let last = (1..=80).filter_map(|at| strict.second(at, &stats)).find(|order| order.wanted < 4).unwrap();
     assert!(last.go_first.is_empty());
@@ -314,7 +304,7 @@ fn pods_without_work_go_first() {
 fn the_way_to_zero_keeps_to_the_rate() {
     for (compat, steps) in [(Compat::Better, vec![5, 2, 1, 0]), (Compat::Strict, vec![0])] {
         let mut bench = Bench::new(Config { compat, ..Config::default() });
-        bench.pods(&[PodPhase::Ready]);
+        bench.pods(&[PodState::Ready]);
         bench.publish(second(0));
         let mut wanted = Vec::new();
         for at in 1..400 {
@@ -322,8 +312,8 @@ fn the_way_to_zero_keeps_to_the_rate() {
             let Some(order) = bench.second(at, &[("p0", load)]) else { continue };
             if order.wanted as usize != bench.pods.len() {
                 // All but one are starting for ever.
-                let phases: Vec<PodPhase> =
-                    (0..order.wanted).map(|pod| if pod == 0 { PodPhase::Ready } else { PodPhase::Starting }).collect();
+                let phases: Vec<PodState> =
+                    (0..order.wanted).map(|pod| if pod == 0 { PodState::Ready } else { PodState::Starting }).collect();
                 bench.pods(&phases);
                 bench.path = order.path;
                 bench.publish(second(at));
@@ -348,7 +338,7 @@ fn a_schedule_keeps_pods_warm_and_wakes_them() {
         let names: Vec<String> = bench.pods.iter().map(|pod| pod.name.to_string()).collect();
         let stats: Vec<(&str, f64)> = names.iter().map(|name| (&**name, 0.0)).collect();
         if let Some(order) = bench.second(at, &stats) {
-            bench.pods(&vec![PodPhase::Ready; order.wanted as usize]);
+            bench.pods(&vec![PodState::Ready; order.wanted as usize]);
             bench.path = order.path;
             bench.publish(second(at));
             wanted.insert(at, order.wanted);
@@ -364,7 +354,7 @@ fn a_schedule_keeps_pods_warm_and_wakes_them() {
 fn a_busy_lease_keeps_the_pod() {
     for (busy, expected) in [(true, 1), (false, 0)] {
         let mut bench = Bench::better();
-        bench.pods(&[PodPhase::Ready]);
+        bench.pods(&[PodState::Ready]);
         bench.publish(second(0));
         let mut line = Timeline::new(second(0));
         if busy {

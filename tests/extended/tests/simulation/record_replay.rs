@@ -12,12 +12,11 @@ use fastrand::Rng;
 use model::compat::Compat;
 use model::moment::Moment;
 use model::revision::{Aggregation, Bounds, Metric, RevisionId, ScaleSpec, Timeouts, WindowSpec};
+use model::service::{Order, Pod, PodState, ServiceSpec, ServiceView, Snapshot};
 use model::stat::{Stat, StatBatch};
-use model::world::{Network, Path};
+use model::world::Path;
 use policy::load::collect::Silence;
 use policy::load::scrape::{Outcome, ScrapeError};
-use policy::revision::RevisionSpec;
-use policy::world::{Order, Pod, PodPhase, RevisionView, Snapshot};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -44,7 +43,7 @@ const COMMON: [&str; 11] = [
 /// One revision of the model.
 struct Revision {
     id: RevisionId,
-    spec: Arc<RevisionSpec>,
+    spec: Arc<ServiceSpec>,
     pods: Vec<Pod>,
     path: (Path, Moment),
     load: f64,
@@ -62,19 +61,17 @@ struct World {
     autoscaler: Autoscaler,
     owners: watch::Sender<Arc<Owners>>,
     revisions: Vec<Revision>,
-    views: BTreeMap<RevisionId, Arc<RevisionView>>,
+    views: BTreeMap<RevisionId, Arc<ServiceView>>,
     /// The recordings that are read, and what was read of them.
     recordings: Vec<(Option<Recording>, Vec<u8>)>,
     orders: usize,
 }
 
-fn spec(random: &mut Rng) -> RevisionSpec {
+fn spec(random: &mut Rng) -> ServiceSpec {
     let stable = Duration::from_secs(random.u64(6..40));
     let limit = random.choice([0, 1, 10, 100]).unwrap();
     let target = random.choice([0.7, 3.0, 7.0, 70.0]).unwrap();
-    RevisionSpec {
-        service: "shop".into(),
-        configuration: "shop".into(),
+    ServiceSpec {
         container_concurrency: limit,
         timeouts: Timeouts { total: Duration::from_secs(300), response_start: None, idle: None, upgrade: None },
         scale: ScaleSpec {
@@ -104,6 +101,8 @@ fn spec(random: &mut Rng) -> RevisionSpec {
             retention: Duration::from_secs(random.u64(0..5)),
             progress_deadline: Duration::from_secs(20),
         },
+        has_target: true,
+        ..ServiceSpec::named("shop")
     }
 }
 
@@ -161,7 +160,7 @@ impl World {
         self.publish();
         let due = |world: &mut World| {
             let mut orders = Vec::new();
-            world.autoscaler.decide(3, now, |order| orders.push(order));
+            world.autoscaler.evaluate_due(3, now, |order| orders.push(order));
             world.follow(orders);
         };
         if step % 10 == 3 {
@@ -189,7 +188,7 @@ impl World {
             if revision.load > 0.0 {
                 let poke = stat(&format!("activator-{}", random.u8(..2)), [1.0, 0.0, 1.0, 0.0]);
                 let batch = StatBatch { at: now, stats: vec![(revision.id.clone(), poke)], poke: true };
-                let orders = self.autoscaler.ingest(&batch, now);
+                let orders = self.autoscaler.record_stats(&batch, now);
                 return self.follow(orders);
             }
         }
@@ -201,22 +200,22 @@ impl World {
         }
         for pod in &mut revision.pods {
             if random.u8(..30) == 0 {
-                pod.phase = match pod.phase {
-                    PodPhase::Starting => PodPhase::Ready,
-                    PodPhase::Ready if random.u8(..20) == 0 => PodPhase::Starting,
+                pod.state = match pod.state {
+                    PodState::Starting => PodState::Ready,
+                    PodState::Ready if random.u8(..20) == 0 => PodState::Starting,
                     other => other,
                 };
                 pod.since = now;
             }
         }
-        revision.pods.retain(|pod| pod.phase != PodPhase::Terminating || random.u8(..20) > 0);
+        revision.pods.retain(|pod| pod.state != PodState::Terminating || random.u8(..20) > 0);
     }
 
     fn report(&mut self) {
         let random = &mut self.random;
         let mut stats = Vec::new();
         for revision in &mut self.revisions {
-            let ready = revision.pods.iter().filter(|pod| pod.phase == PodPhase::Ready);
+            let ready = revision.pods.iter().filter(|pod| pod.state == PodState::Ready);
             let names = ready.map(|pod| pod.name.to_string()).chain(["activator-0".into(), "activator-1".into()]);
             for name in names.collect::<Vec<_>>() {
                 if random.u8(..100) == 0 {
@@ -248,7 +247,7 @@ impl World {
         let at = self.now;
         let earlier = at - Duration::from_millis(random.u64(1..5000));
         for (at, stats) in [(at, stats), (earlier, late)] {
-            let orders = self.autoscaler.ingest(&StatBatch { at, stats, poke: false }, self.now);
+            let orders = self.autoscaler.record_stats(&StatBatch { at, stats, poke: false }, self.now);
             self.follow(orders);
         }
     }
@@ -280,17 +279,17 @@ impl World {
                 revision.path = (order.path, now);
             }
             let wanted = order.wanted as usize;
-            let mut there = revision.pods.iter().filter(|pod| pod.phase != PodPhase::Terminating).count();
+            let mut there = revision.pods.iter().filter(|pod| pod.state != PodState::Terminating).count();
             while there < wanted.min(40) {
                 there += 1;
                 revision.made += 1;
                 let address = SocketAddr::from(([10, 0, 0, 1], 8012));
                 let name = format!("{}-pod-{}", order.revision.name, revision.made).into();
-                revision.pods.push(Pod { name, address, phase: PodPhase::Starting, since: now, start_took: None });
+                revision.pods.push(Pod::new(name, address, PodState::Starting, now));
             }
             for name in order.go_first.iter().take(there.saturating_sub(wanted)) {
                 if let Some(pod) = revision.pods.iter_mut().find(|pod| pod.name == *name) {
-                    (pod.phase, pod.since) = (PodPhase::Terminating, now);
+                    (pod.state, pod.since) = (PodState::Terminating, now);
                 }
             }
         }
@@ -298,15 +297,9 @@ impl World {
 
     fn publish(&mut self) {
         for revision in &self.revisions {
-            let view = RevisionView {
-                spec: revision.spec.clone(),
-                pods: revision.pods.clone(),
-                path: revision.path.0,
-                path_since: revision.path.1,
-                trouble: None,
-                without_room: 0,
-                network: Network::default(),
-            };
+            let (path, since) = revision.path;
+            let view =
+                ServiceView { pods: revision.pods.clone(), path, ..ServiceView::new(revision.spec.clone(), since) };
             // As a platform does: a new one only where something has changed.
             if !revision.exists {
                 self.views.remove(&revision.id);
@@ -315,7 +308,7 @@ impl World {
             }
         }
         let snapshot = Snapshot { version: 1, revisions: self.views.clone(), ..Snapshot::default() };
-        self.autoscaler.follow(&snapshot, self.now);
+        self.autoscaler.apply(&snapshot, self.now);
     }
 
     fn restart(&mut self) {
@@ -481,7 +474,7 @@ fn a_slow_reader_blocks_nothing_and_gets_a_marked_gap() {
         let ids = world.revisions.iter().map(|revision| revision.id.clone()).cycle();
         let stats = ids.zip(0..2500).map(|(id, n)| (id, stat("p", [f64::from(n) / 3.0, 0.0, 1.0, 0.0])));
         let batch = StatBatch { at: world.now, stats: stats.collect(), poke: false };
-        world.autoscaler.ingest(&batch, world.now);
+        world.autoscaler.record_stats(&batch, world.now);
         world.step(step);
     }
     let mut lines = slow.read();

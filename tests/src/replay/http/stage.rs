@@ -4,16 +4,15 @@ use super::super::cases::latin;
 use super::pod::Pod;
 use super::row::{Row, Seen};
 use crate::support::*;
+use activator::config::{Cluster, Config};
 use activator::stats::websocket::Reach;
-use activator::{Cluster, Config};
 use http_proxy::message::trust::Trust;
 use model::compat::Compat;
 use model::revision::{RevisionId, Timeouts};
+use model::service::{ServiceSpec, Snapshot};
 use model::world::Routes;
 use observe::{Component, Identity, Observer, Setup};
 use policy::discovery::mesh::MeshMode;
-use policy::revision::RevisionSpec;
-use policy::world::Snapshot;
 use runtime::net::fds::Budget;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -246,7 +245,7 @@ fn snapshot(pod: Option<SocketAddr>, revisions: &[(&str, u64, Option<u64>, Optio
             upgrade: Some(seconds(total)),
         };
         let pod = pod.map(|address| fixtures::pod(&format!("{name}-pod"), address));
-        (RevisionId::new("ns", name), fixtures::view(RevisionSpec { timeouts, ..fixtures::spec(0) }, pod))
+        (RevisionId::new("ns", name), fixtures::view(ServiceSpec { timeouts, ..fixtures::spec(0) }, pod))
     };
     Snapshot { routes: Routes::default(), ..fixtures::snapshot(revisions.iter().map(view)) }
 }

@@ -14,8 +14,8 @@ use crate::support::*;
 use anyhow::{Result, ensure};
 use autoscaler::Tick;
 use model::revision::{RevisionId, WindowSpec};
+use model::service::{ServiceView, Snapshot};
 use model::world::{Path, Routes};
-use policy::world::{RevisionView, Snapshot};
 use senders::Senders;
 use side::Side;
 use std::sync::Arc;
@@ -165,7 +165,7 @@ fn world(settings: &Settings, pods: usize) -> Snapshot {
             WindowSpec { stable: settings.window, panic: WindowSpec::panic_of(settings.window, 10.0), ..spec.windows };
         spec.scale.stable_window = settings.window;
         let pod = |pod| fixtures::pod(&pod_name(revision, pod), ([127, 0, 0, 1], 1).into());
-        Arc::new(RevisionView { path: Path::Direct, ..fixtures::view(spec, (0..pods).map(pod)) })
+        Arc::new(ServiceView { path: Path::Direct, ..fixtures::view(spec, (0..pods).map(pod)) })
     };
     Snapshot {
         version: 1 + pods as u64,

@@ -1,11 +1,9 @@
 //! Streams of encoded batches, a batch a second on each.
 
-#![allow(deprecated, reason = "the released stream client can send pre-encoded messages")]
-
 use super::{Settings, id, pod_name};
+use crate::support::wire::grpc::{Event, Stream};
 use crate::support::*;
 use anyhow::{Context, Result, bail};
-use plumbing::protocol::grpc::stream::{Event, Opening, Stream};
 use proto::encode;
 use proto::report::{Batch, REPORT};
 use proto::stats::{WireStatMessage, WireStatMessages};
@@ -13,7 +11,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
-use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval_at};
@@ -114,10 +111,7 @@ async fn one(
     first: Instant,
     over: tokio_util::sync::CancellationToken,
 ) -> Result<Sent> {
-    let connection = TcpStream::connect(address).await?;
-    connection.set_nodelay(true)?;
-    let opening = Opening { authority: "autoscaler", path: REPORT, user_agent: "tests", message_max: 1024 };
-    let mut stream = Stream::open(connection, opening).await.map_err(ended)?;
+    let mut stream = Stream::open(address, REPORT).await?;
     let mut ticks = interval_at(first.into(), EVERY);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut sent = Sent::default();

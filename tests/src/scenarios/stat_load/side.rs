@@ -3,12 +3,14 @@
 
 use crate::support::*;
 use anyhow::{Context, Result};
-use autoscaler::stats::grpc::{self, Intake, Limits};
-use autoscaler::{Autoscaler, Config, Links, Tick};
-use platform::file;
-use policy::world::Snapshot;
+use autoscaler::scaler::task::{self, Links};
+use autoscaler::stats::grpc::intake::Intake;
+use autoscaler::stats::grpc::{self, Access, Limits};
+use autoscaler::{Autoscaler, Config, Tick};
+use model::service::Snapshot;
 use runtime::shutdown::Shutdown;
 use runtime::telemetry::stats;
+use snapshot_file::orders::write_orders;
 use std::fs;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -43,15 +45,16 @@ impl Side {
                 let listener = TcpListener::bind("127.0.0.1:0").await?;
                 let folder = tempfile::tempdir()?;
                 let over = CancellationToken::new();
-                let (orders, written) = file::orders(folder.path().join("orders.yaml"), over.clone());
+                let never_pruned = watch::channel(Arc::default()).1;
+                let (orders, written) = write_orders(folder.path().join("orders.yaml"), never_pruned, over.clone());
                 let times = fs::read_link("/proc/thread-self")?;
                 tell.send((listener.local_addr()?, PathBuf::from("/proc").join(times).join("schedstat")))?;
                 // Other ways than the stream come by it.
                 let (_sink, stats) = stats::link();
                 let limits = Limits { streams, ..Limits::default() };
                 let intake = Intake::Decisions(decides.clone(), orders.clone());
-                tokio::spawn(grpc::serve(listener, intake, limits, stop.clone()));
-                autoscaler::run(decides, Links { world: seen, orders, stats }, stop).await;
+                tokio::spawn(grpc::accept(listener, intake, limits, Access::Open, stop.clone()));
+                task::run(decides, Links { snapshots: seen, orders, stats: Some(stats) }, stop).await;
                 over.cancel();
                 written.await.context("the order file")
             })

@@ -1,12 +1,13 @@
 //! Starts an activator.
 
 use crate::support::{ANY_PORT, PlatformFiles, Process, TIMEOUT, Variables, binaries, closed_address, fixtures};
-use activator::{Activator, Config, Links, Sockets};
+use activator::config::{AuthServers, Config};
+use activator::serve::{self, Links};
+use activator::{Activator, Sockets};
 use http_proxy::message::trust::Trust;
 use http_proxy::server::worker::{Worker, Workers};
+use model::service::{OwnPort, Pod, PodState, ServiceSpec, ServiceView, Snapshot};
 use model::world::{Holding, Network, Path, Routes, Trouble};
-use policy::revision::RevisionSpec;
-use policy::world::{Pod, PodPhase, RevisionView, Snapshot};
 use runtime::net::fds::Budget;
 use runtime::shutdown::Shutdown;
 use runtime::telemetry::stats::{self, StatSource};
@@ -32,9 +33,13 @@ pub struct TestActivator {
     /// Resolves when it has ended.
     pub ended: tokio::task::JoinHandle<()>,
     /// The spec that [`TestActivator::publish`] uses.
-    pub spec: RevisionSpec,
+    pub spec: ServiceSpec,
     /// The network that [`TestActivator::publish`] uses.
     pub network: Network,
+    /// The revision's own port in [`TestActivator::publish`]. It opens only if `own_ports` is set in the settings.
+    pub port: Option<OwnPort>,
+    /// What [`TestActivator::publish`] says of each pod.
+    pub has_sidecar: Option<bool>,
     activator: Activator,
 }
 
@@ -67,14 +72,26 @@ impl TestActivator {
         let address = listener.local_addr().expect("an address");
         let ((snapshots, world), (applied, holding)) = (watch::channel(Arc::default()), watch::channel(Arc::default()));
         let ((sink, stats), shutdown) = (stats::link(), Shutdown::new());
-        let mut config = Config::new("activator", Trust::nobody());
+        let mut config = Config::new("activator", Trust::nobody(), AuthServers::Nowhere);
         change(&mut config);
-        let activator = Activator::new(config, sink, applied);
+        let activator = Activator::with_config(config, sink, applied);
         let links = Links { world, workers: Workers::only(Worker::here(&shutdown, fds)) };
         let sockets = Sockets { serving: vec![listener.into()] };
-        let ended = tokio::spawn(activator::run(activator.clone(), sockets, links, shutdown.clone()));
+        let ended = tokio::spawn(serve::run(activator.clone(), sockets, links, shutdown.clone()));
         let (spec, network) = (fixtures::spec(0), Network::default());
-        TestActivator { address, snapshots, holding, stats, shutdown, ended, spec, network, activator }
+        TestActivator {
+            address,
+            snapshots,
+            holding,
+            stats,
+            shutdown,
+            ended,
+            spec,
+            network,
+            port: None,
+            has_sidecar: None,
+            activator,
+        }
     }
 
     /// Publishes `snapshot` as the next version, and waits until it is applied.
@@ -87,17 +104,24 @@ impl TestActivator {
     }
 
     /// Applies a snapshot of `default/rev`, which gets the requests for every host.
-    pub async fn publish(&self, pods: &[(&str, SocketAddr, PodPhase)], path: Path, trouble: Option<Trouble>) {
-        let pods = pods.iter().map(|&(name, address, phase)| Pod { phase, ..fixtures::pod(name, address) });
-        let view =
-            RevisionView { path, trouble, network: self.network.clone(), ..fixtures::view(self.spec.clone(), pods) };
+    pub async fn publish(&self, pods: &[(&str, SocketAddr, PodState)], path: Path, trouble: Option<Trouble>) {
+        let has_sidecar = self.has_sidecar;
+        let pods =
+            pods.iter().map(|&(name, address, state)| Pod { state, has_sidecar, ..fixtures::pod(name, address) });
+        let view = ServiceView {
+            path,
+            trouble,
+            network: self.network.clone(),
+            port: self.port.clone(),
+            ..fixtures::view(self.spec.clone(), pods)
+        };
         let routes = Routes { fallback: Some(fixtures::id("rev")), ..Routes::default() };
         self.apply(Snapshot { routes, ..fixtures::snapshot([(fixtures::id("rev"), view)]) }).await;
     }
 
     /// Publishes these pods as ready, and no others.
     pub async fn ready(&self, pods: &[(&str, SocketAddr)]) {
-        let pods: Vec<_> = pods.iter().map(|&(name, address)| (name, address, PodPhase::Ready)).collect();
+        let pods: Vec<_> = pods.iter().map(|&(name, address)| (name, address, PodState::Ready)).collect();
         self.publish(&pods, Path::Activator, None).await;
     }
 

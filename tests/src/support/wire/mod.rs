@@ -3,6 +3,7 @@
 pub mod channel;
 pub mod dual;
 pub mod frames;
+pub mod grpc;
 pub mod h1;
 pub mod h2c;
 pub mod tls;

@@ -7,13 +7,12 @@ mod order;
 use activator::Cluster;
 use http_proxy::message::trust::Trust;
 use model::compat::Compat;
-use policy::world::{Frontend, Frontends};
+use model::service::OwnPort;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tests::support::*;
 use tokio::net::TcpStream;
-use tokio::sync::watch;
 
 /// Who enforces the limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,38 +29,30 @@ struct Front {
     address: SocketAddr,
     sidecar: TestSidecar,
     _activator: TestActivator,
-    _frontends: watch::Sender<Arc<Frontends>>,
 }
 
 impl Front {
     async fn start(entry: Entry, app: SocketAddr, limit: u32, compat: Compat) -> Front {
         let sidecar = TestSidecar::with(app, limit, |config, _| config.compat = compat).await;
-        let activator = TestActivator::with(limit, |config| {
+        let own = std::net::TcpListener::bind("127.0.15.1:0").unwrap().local_addr().unwrap();
+        let mut activator = TestActivator::with(limit, |config| {
             config.compat = compat;
+            config.own_ports = Some(own.ip());
             config.trust = Trust::loopback();
             config.cluster = (entry == Entry::ActivatorAlone).then(|| Cluster::new("cluster.local", "10.0.0.1"));
         })
         .await;
-        let frontends = watch::Sender::default();
         let (address, pod) = match entry {
             Entry::Sidecar => (sidecar.address, sidecar.address),
             Entry::Both => (activator.address, sidecar.address),
             Entry::ActivatorAlone => {
-                let address = std::net::TcpListener::bind("127.0.15.1:0").unwrap().local_addr().unwrap();
-                let frontend = Frontend {
-                    uid: "uid".into(),
-                    port: address.port(),
-                    wait_limit: Duration::from_secs(300),
-                    protocol: None,
-                    without_sidecar: ["pod".into()].into(),
-                };
-                activator.listen_per_revision(frontends.subscribe(), address.ip());
-                frontends.send_replace(Arc::new(Frontends::from([(fixtures::id("rev"), Arc::new(frontend))])));
-                (address, app)
+                activator.port = Some(OwnPort { uid: "uid".into(), number: own.port() });
+                activator.has_sidecar = Some(false);
+                (own, app)
             }
         };
         activator.ready(&[("pod", pod)]).await;
-        Front { address, sidecar, _activator: activator, _frontends: frontends }
+        Front { address, sidecar, _activator: activator }
     }
 
     /// Returns once the proxies have seen what was sent before. They share the test's thread, and a later

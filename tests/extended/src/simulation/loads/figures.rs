@@ -2,13 +2,11 @@
 
 use super::{Figures, Load, Setting};
 use model::compat::Compat;
-use simulator::Simulation;
 use simulator::model::STEPS;
 
 /// Runs a load through one mode of the autoscaler.
 pub fn run(load: &Load, setting: &Setting, compat: Compat) -> Figures {
-    let scenario = setting.scenario(load, compat);
-    let mut simulation = Simulation::new(&scenario);
+    let mut simulation = setting.simulation(load, compat);
     let (mut below_need, mut to_needed, mut waiting) = (0, 0, 0.0);
     // For each number of pods, the steps for which it has been needed and not ready.
     let mut missing: Vec<u64> = Vec::new();
@@ -41,8 +39,7 @@ pub fn run(load: &Load, setting: &Setting, compat: Compat) -> Figures {
 
 /// Like [`run`], but returns the autoscaler's recording.
 pub fn record(load: &Load, setting: &Setting, compat: Compat) -> Vec<u8> {
-    let scenario = setting.scenario(load, compat);
-    let mut simulation = Simulation::new(&scenario);
+    let mut simulation = setting.simulation(load, compat);
     simulation.record();
     simulation.finish().recording
 }

@@ -12,15 +12,16 @@ pub use figures::{record, run};
 pub use file::read;
 pub use shapes::{Shape, all as shapes};
 pub use simulator::load::{Load, Second};
-pub use simulator::model::{DOWNTIME, due};
+pub use simulator::model::DOWNTIME;
 pub use simulator::scenario::Clients;
 
 use model::compat::Compat;
 use model::revision::{Aggregation, Bounds, Metric, NO_LIMIT, ScaleSpec, Timeouts, WindowSpec};
+use model::service::ServiceSpec;
 use policy::load::collect::Silence;
-use policy::revision::RevisionSpec;
+use simulator::Simulation;
 use simulator::load::Demand;
-use simulator::scenario::{Arrivals, Hpa, Pods, Policy, Requests, Scenario};
+use simulator::scenario::{Arrivals, Pods, Policy, Requests, Setup};
 use std::time::Duration;
 
 /// Start time of pods where a load does not say.
@@ -75,31 +76,24 @@ impl Setting {
         (load / self.target - 1e-3).ceil().max(0.0) as u32
     }
 
-    fn scenario(&self, load: &Load, compat: Compat) -> Scenario {
-        Scenario {
-            load: load.clone(),
-            demand: Demand::Concurrency,
-            requests: Requests {
-                duration: self.service,
-                cores: 0.0,
-                clients: self.clients,
-                arrivals: Arrivals::Fluid,
-                wait_limit: NO_LIMIT,
-                held_max: f64::INFINITY,
-            },
-            policy: Policy::Zeroscale { compat, silence: Silence::Unknown, burst_reports: false },
-            revision: self.revision(),
-            pods: Pods { initial: self.pods, stop: Duration::from_secs_f64(self.drain), ..Pods::default() },
-            hpa: Hpa::default(),
-            nodes: None,
-        }
+    fn simulation(&self, load: &Load, compat: Compat) -> Simulation<'static> {
+        let requests = Requests {
+            duration: self.service,
+            cores: 0.0,
+            clients: self.clients,
+            arrivals: Arrivals::Fluid,
+            wait_limit: NO_LIMIT,
+            held_max: f64::INFINITY,
+        };
+        let policy = Policy::Zeroscale { compat, silence: Silence::Unknown, burst_reports: false };
+        let mut setup = Setup::new(load.clone(), Demand::Concurrency, requests, policy, self.revision());
+        setup.pods = Pods { initial: self.pods, stop: Duration::from_secs_f64(self.drain), ..Pods::default() };
+        Simulation::of(setup.into())
     }
 
-    fn revision(&self) -> RevisionSpec {
+    fn revision(&self) -> ServiceSpec {
         let stable = self.window;
-        RevisionSpec {
-            service: "load".into(),
-            configuration: "load".into(),
+        ServiceSpec {
             container_concurrency: self.total,
             timeouts: Timeouts { total: Duration::from_secs(300), response_start: None, idle: None, upgrade: None },
             scale: ScaleSpec {
@@ -120,6 +114,8 @@ impl Setting {
                 retention: Duration::ZERO,
                 progress_deadline: Duration::from_secs(600),
             },
+            has_target: true,
+            ..ServiceSpec::named("load")
         }
     }
 }
