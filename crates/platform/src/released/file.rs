@@ -54,6 +54,3 @@ pub fn pruned_orders(
 ) -> (mpsc::Sender<Order>, JoinHandle<()>) {
     write_orders(path, bridge::import(world), shutdown)
 }
-
-#[cfg(test)]
-mod tests;

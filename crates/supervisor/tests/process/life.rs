@@ -1,9 +1,8 @@
 //! Starting, restarting and removing pods.
 
-use crate::support::{Harness, NEVER, apps};
+use crate::support::{Harness, NEVER, apps, http_check};
+use model::service::{PodState, Snapshot};
 use model::world::Path;
-use platform::process::Readiness;
-use policy::world::{PodPhase, Snapshot};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -41,13 +40,13 @@ async fn a_terminating_pod_never_comes_back() {
     harness.want(1).await;
     let first = harness.until_ready(1).await.remove(0);
     harness.want(0).await;
-    harness.until("it leaves", |view| view.pods[0].phase == PodPhase::Terminating).await;
+    harness.until("it leaves", |view| view.pods[0].state == PodState::Terminating).await;
     harness.want(1).await;
     let both = harness
-        .until("another one beside it", |view| view.pods.len() == 2 && view.pods[1].phase == PodPhase::Ready)
+        .until("another one beside it", |view| view.pods.len() == 2 && view.pods[1].state == PodState::Ready)
         .await;
     assert_eq!(both.pods[0].name, first.name);
-    assert_eq!(both.pods[0].phase, PodPhase::Terminating);
+    assert_eq!(both.pods[0].state, PodState::Terminating);
     assert_ne!(both.pods[1].name, first.name);
     harness.end().await;
 }
@@ -85,7 +84,7 @@ serve(listen())
     let mut app = app;
     app.push("--bind=127.0.0.1:{port}/{port}".into());
     let harness = Harness::with(app, |config| {
-        let env = &mut config.services[0].env;
+        let env = &mut config.apps[0].env;
         env.push(("EXTRA".into(), "more".into()));
         env.push(("PORT".into(), "1".into()));
     });
@@ -140,8 +139,8 @@ while True:
 "#,
     );
     let harness = Harness::with(app, |config| {
-        config.services[0].readiness = Readiness::Http("/ready?x=1".into());
-        config.probing.period = Duration::from_millis(20);
+        config.apps[0].readiness = http_check("/ready?x=1");
+        config.apps[0].probing.period = Duration::from_millis(20);
     });
     let good = harness.dir.path().join("good");
     harness.want(1).await;
@@ -151,7 +150,7 @@ while True:
     let first = harness.until_ready(1).await.remove(0);
     std::fs::remove_file(&good).unwrap();
     let unready = harness.until("not ready", |view| view.ready_pods().count() == 0).await;
-    assert_eq!(unready.pods[0].phase, PodPhase::Starting);
+    assert_eq!(unready.pods[0].state, PodState::Starting);
     assert_eq!(unready.pods[0].address, first.address, "the process is the same");
     std::fs::write(&good, "").unwrap();
     let again = harness.until_ready(1).await.remove(0);
@@ -166,22 +165,22 @@ async fn pods_over_the_limit_are_counted_until_no_longer_wanted() {
     harness.want(5).await;
     harness.until_ready(2).await;
     let mut world = harness.platform.world.clone();
-    let without_room = |world: &Snapshot| world.revisions[&crate::support::web()].without_room;
-    let waiting = world.wait_for(|world| without_room(world) == 3);
+    let over_limit = |world: &Snapshot| world.revisions[&crate::support::web()].over_limit;
+    let waiting = world.wait_for(|world| over_limit(world) == 3);
     tokio::time::timeout(crate::support::DEADLINE, waiting).await.unwrap().unwrap();
     harness.want(1).await;
     harness.until_ready(1).await;
-    let none = world.wait_for(|world| without_room(world) == 0);
+    let none = world.wait_for(|world| over_limit(world) == 0);
     tokio::time::timeout(crate::support::DEADLINE, none).await.unwrap().unwrap();
     harness.end().await;
 }
 
 #[tokio::test]
 async fn initial_pods_are_there_from_the_first_snapshot_on() {
-    let harness = Harness::with(apps::plain(), |config| config.services[0].initial = 2);
+    let harness = Harness::with(apps::plain(), |config| config.apps[0].initial = 2);
     let pods = harness.view().pods.clone();
     assert_eq!(pods.len(), 2);
-    assert!(pods.iter().all(|pod| pod.phase == PodPhase::Starting && pod.address.port() == 0));
+    assert!(pods.iter().all(|pod| pod.state == PodState::Starting && pod.address.port() == 0));
     harness.until_ready(2).await;
     harness.end().await;
 }
@@ -197,7 +196,7 @@ while not os.path.exists("go"):
 serve(listen())
 "#,
     );
-    let harness = Harness::with(app, |config| config.probing.period = NEVER);
+    let harness = Harness::with(app, |config| config.apps[0].probing.period = NEVER);
     harness.want(1).await;
     harness.until_logged("up").await;
     assert_eq!(harness.view().ready_pods().count(), 0);

@@ -3,18 +3,17 @@
 pub(crate) mod apps;
 mod spec;
 
-pub(crate) use spec::spec;
-
 use model::moment::Moment;
 use model::revision::RevisionId;
+use model::service::{Order, Pod, PodState, ServiceView, Snapshot};
 use model::world::{Holding, Path, Routes};
-use platform::Platform;
-use platform::process::{self, Config, Links, ReaperCommand, Seat, SeatRequest, Service, Stream};
-use policy::world::{Order, Pod, PodPhase, RevisionView, Snapshot};
+use runtime::platform::Platform;
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant, SystemTime};
+use supervisor::config::{App, Check, Config, Links, ReaperCommand, RunningSidecar, SidecarRequest};
+use supervisor::{Stream, setup};
 use tempfile::TempDir;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
@@ -46,12 +45,27 @@ pub(crate) fn command(words: &[&str]) -> Vec<OsString> {
     words.iter().map(OsString::from).collect()
 }
 
-pub(crate) fn reaper() -> ReaperCommand {
+fn reaper() -> ReaperCommand {
     ReaperCommand {
-        program: PathBuf::from(env!("CARGO_BIN_EXE_platform-host")),
+        program: PathBuf::from(env!("CARGO_BIN_EXE_supervisor-host")),
         args: vec!["__guard".into()],
         soft_nofile: None,
     }
+}
+
+/// The settings for `default/web` with this command.
+pub(crate) fn config_for(command: Vec<OsString>) -> Config {
+    let app = App::new(web(), spec::spec(), command);
+    // The apps close each connection at once, which looks like a port forwarder without an app behind it.
+    Config { wait_for_forwarders: false, keep_stdin_open: false, ..Config::new(vec![app], Routes::default(), reaper()) }
+}
+
+pub(crate) fn http_check(path: &str) -> Check {
+    Check::Http { path: path.to_owned(), headers: Vec::new() }
+}
+
+pub(crate) fn links_without_sidecars() -> Links {
+    Links { sidecars: mpsc::channel(1).0, holding: watch::channel(Arc::default()).1, now }
 }
 
 fn now() -> Moment {
@@ -69,13 +83,13 @@ impl Harness {
     pub(crate) fn with(command: Vec<OsString>, change: impl FnOnce(&mut Config)) -> Harness {
         let dir = tempfile::tempdir().unwrap();
         let log = Log::default();
-        let mut service = Service::new(web(), spec(), command);
-        service.cwd = Some(dir.path().to_owned());
-        service.start_timeout = NEVER;
-        service.stop_timeout = NEVER;
-        let mut config = Config::new(vec![service], Routes::default(), reaper());
-        config.probing.attempt = NEVER;
-        config.seat_timeout = NEVER;
+        let mut config = config_for(command);
+        config.sidecar_timeout = NEVER;
+        let app = &mut config.apps[0];
+        app.cwd = Some(dir.path().to_owned());
+        app.start_timeout = NEVER;
+        app.probing.attempt = NEVER;
+        Arc::make_mut(&mut app.spec).stop_timeout = NEVER;
         let lines = Arc::clone(&log);
         config.output.sink = Arc::new(move |line| {
             let kind = match line.stream {
@@ -86,12 +100,12 @@ impl Harness {
             lines.lock().unwrap().push(format!("{kind}: {}", line.text));
         });
         change(&mut config);
-        let (seats, requests) = mpsc::channel(16);
+        let (sidecars, requests) = mpsc::channel(16);
         tokio::spawn(run_sidecars(requests, Arc::clone(&log)));
         let (holding, seen) = watch::channel(Arc::default());
         let shutdown = CancellationToken::new();
-        let links = Links { seats, holding: seen, now };
-        let platform = process::start(config, links, shutdown.clone()).unwrap();
+        let links = Links { sidecars, holding: seen, now };
+        let (platform, _control) = setup::start(config, links, shutdown.clone()).unwrap();
         Harness { platform, holding, shutdown, log, dir }
     }
 
@@ -101,7 +115,18 @@ impl Harness {
 
     pub(crate) async fn order(&self, wanted: u32, path: Path, go_first: &[&Pod]) {
         let go_first = go_first.iter().map(|pod| Arc::clone(&pod.name)).collect();
-        let order = Order { revision: web(), wanted, path, reason: "a test", go_first };
+        let order = Order {
+            revision: web(),
+            wanted,
+            path,
+            reason: "a test",
+            go_first,
+            for_needs: 0,
+            doze: false,
+            is_used: false,
+            profile: Default::default(),
+            silent_pod: None,
+        };
         self.platform.orders.send(order).await.unwrap();
     }
 
@@ -109,12 +134,12 @@ impl Harness {
         Arc::clone(&self.platform.world.borrow())
     }
 
-    pub(crate) fn view(&self) -> Arc<RevisionView> {
+    pub(crate) fn view(&self) -> Arc<ServiceView> {
         Arc::clone(&self.snapshot().revisions[&web()])
     }
 
     /// Waits for a view that satisfies `is`.
-    pub(crate) async fn until(&self, what: &str, is: impl Fn(&RevisionView) -> bool) -> Arc<RevisionView> {
+    pub(crate) async fn until(&self, what: &str, is: impl Fn(&ServiceView) -> bool) -> Arc<ServiceView> {
         let mut world = self.platform.world.clone();
         let seen = world.wait_for(|snapshot| is(&snapshot.revisions[&web()]));
         match tokio::time::timeout(DEADLINE, seen).await {
@@ -126,7 +151,7 @@ impl Harness {
     /// Waits until there are exactly so many pods, all ready.
     pub(crate) async fn until_ready(&self, count: usize) -> Vec<Pod> {
         let is =
-            |view: &RevisionView| view.pods.len() == count && view.pods.iter().all(|pod| pod.phase == PodPhase::Ready);
+            |view: &ServiceView| view.pods.len() == count && view.pods.iter().all(|pod| pod.state == PodState::Ready);
         self.until(&format!("{count} ready pods"), is).await.pods.clone()
     }
 
@@ -159,8 +184,8 @@ impl Harness {
 }
 
 /// Runs fake sidecars, which use the app's address and log when they open and close.
-async fn run_sidecars(mut requests: mpsc::Receiver<SeatRequest>, log: Log) {
-    while let Some(SeatRequest { app, reply, .. }) = requests.recv().await {
+async fn run_sidecars(mut requests: mpsc::Receiver<SidecarRequest>, log: Log) {
+    while let Some(SidecarRequest { upstream: app, reply, .. }) = requests.recv().await {
         let shutdown = CancellationToken::new();
         let (closed, ended) = oneshot::channel();
         let token = shutdown.clone();
@@ -171,7 +196,7 @@ async fn run_sidecars(mut requests: mpsc::Receiver<SeatRequest>, log: Log) {
             log.lock().unwrap().push(format!("sidecar: {} closed", app.port()));
             let _ = closed.send(());
         });
-        let _ = reply.send(Ok(Seat { address: app, shutdown, ended }));
+        let _ = reply.send(Ok(RunningSidecar { address: app, shutdown, ended }));
     }
 }
 

@@ -1,11 +1,16 @@
-use crate::file::*;
+//! Following a snapshot file, and writing the order file.
+
 use model::moment::Moment;
 use model::revision::RevisionId;
+use model::service::{Order, PodState, Snapshot};
 use model::world::{Network, Path as Way};
-use policy::world::{Order, PodPhase, Snapshot};
+use snapshot_file::follow::{Snapshots, follow};
+use snapshot_file::orders::{read_orders, write_orders};
+use snapshot_file::{LOOK_EVERY, Source};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
@@ -28,6 +33,21 @@ fn epoch() -> Moment {
     Moment::from_unix_millis(7)
 }
 
+fn order(name: &str, wanted: u32) -> Order {
+    Order {
+        revision: RevisionId::new("default", name),
+        wanted,
+        for_needs: 0,
+        path: Way::Activator,
+        reason: "a \"reason\"",
+        go_first: Vec::new(),
+        doze: false,
+        is_used: false,
+        profile: Default::default(),
+        silent_pod: None,
+    }
+}
+
 struct Bench {
     folder: tempfile::TempDir,
     snapshots: Snapshots,
@@ -42,7 +62,7 @@ impl Bench {
             std::fs::write(&path, content).unwrap();
         }
         let stop = CancellationToken::new();
-        let snapshots = snapshots(Source { path, now: epoch }, stop.clone());
+        let (snapshots, _) = follow(Source { path, now: epoch }, stop.clone().cancelled_owned());
         Bench { folder, snapshots, _stop: stop.drop_guard() }
     }
 
@@ -71,7 +91,7 @@ async fn a_file_is_loaded_and_followed() {
     assert_eq!(snapshot.routes.hosts.get("shop.example"), Some(&id));
     let view = &snapshot.revisions[&id];
     assert_eq!((view.spec.container_concurrency, view.spec.scale.total, view.spec.bounds.max_scale), (2, 2.0, 5));
-    assert_eq!(view.pods.iter().map(|pod| pod.phase).collect::<Vec<_>>(), [PodPhase::Ready, PodPhase::Starting]);
+    assert_eq!(view.pods.iter().map(|pod| pod.state).collect::<Vec<_>>(), [PodState::Ready, PodState::Starting]);
     bench.write(&ONE.replace(", phase: starting", ""));
     let snapshot = bench.version(2).await;
     assert_eq!(snapshot.revisions[&id].ready_pods().count(), 2);
@@ -159,14 +179,7 @@ async fn the_order_file_is_complete_and_is_recreated() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("orders.yaml");
     let stop = CancellationToken::new();
-    let (give, ended) = orders(path.clone(), stop.clone());
-    let order = |name: &str, wanted| Order {
-        revision: RevisionId::new("default", name),
-        wanted,
-        path: Way::Activator,
-        reason: "a \"reason\"",
-        go_first: Vec::new(),
-    };
+    let (give, ended) = write_orders(path.clone(), watch::channel(Arc::default()).1, stop.clone());
     let read = async |wanted: &[u32]| {
         let holds = async {
             loop {
@@ -208,7 +221,8 @@ async fn a_file_behind_links_is_followed_wherever_it_goes() {
     symlink("..data/world.yaml", at("world/world.yaml")).unwrap();
     write(&at("v1/world.yaml"), 5);
     let stop = CancellationToken::new();
-    let mut snapshots = snapshots(Source { path: at("world/world.yaml"), now: epoch }, stop.clone());
+    let (mut snapshots, _) =
+        follow(Source { path: at("world/world.yaml"), now: epoch }, stop.clone().cancelled_owned());
     let mut max = async |wanted: i32| {
         let is =
             |snapshot: &Arc<Snapshot>| snapshot.revisions.values().any(|view| view.spec.bounds.max_scale == wanted);
@@ -237,9 +251,8 @@ async fn orders_of_deleted_revisions_are_removed_once_a_snapshot_is_known() {
     let mut bench = Bench::start(None);
     let path = bench.folder.path().join("orders.yaml");
     let after_ordering = async |world, name: &str| {
-        let (give, ended) = pruned_orders(path.clone(), world, CancellationToken::new());
-        let revision = RevisionId::new("default", name);
-        give.send(Order { revision, wanted: 1, path: Way::Direct, reason: "", go_first: Vec::new() }).await.unwrap();
+        let (give, ended) = write_orders(path.clone(), world, CancellationToken::new());
+        give.send(order(name, 1)).await.unwrap();
         drop(give);
         ended.await.unwrap();
         read_orders(&path).unwrap().iter().map(|order| order.revision.name.to_string()).collect::<Vec<_>>()

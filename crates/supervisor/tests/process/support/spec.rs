@@ -1,15 +1,13 @@
 //! A revision's limits with Knative's defaults, as far as tests care.
 
 use model::revision::{Aggregation, Bounds, ScaleSpec, Timeouts, WindowSpec};
-use policy::revision::RevisionSpec;
-use std::sync::Arc;
+use model::service::ServiceSpec;
 use std::time::Duration;
 
-pub(crate) fn spec() -> Arc<RevisionSpec> {
+pub(crate) fn spec() -> ServiceSpec {
     let minute = Duration::from_secs(60);
     let total = Duration::from_secs(300);
-    Arc::new(RevisionSpec {
-        service: "web".into(),
+    ServiceSpec {
         configuration: "web-config".into(),
         container_concurrency: 0,
         timeouts: Timeouts { total, response_start: None, idle: None, upgrade: Some(total) },
@@ -23,5 +21,6 @@ pub(crate) fn spec() -> Arc<RevisionSpec> {
             retention: Duration::ZERO,
             progress_deadline: total,
         },
-    })
+        ..ServiceSpec::named("web")
+    }
 }

@@ -1,7 +1,8 @@
 //! Stopping a pod: drain, SIGTERM, then SIGKILL.
 
 use crate::support::{Harness, apps};
-use policy::world::PodPhase;
+use model::service::PodState;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// An app that logs SIGTERM and exits.
@@ -27,7 +28,7 @@ async fn a_held_pod_is_not_stopped_until_released() {
     let pid = harness.pid_in("pid").await;
     harness.hold(&[&pod]);
     harness.want(0).await;
-    harness.until("it leaves", |view| view.pods[0].phase == PodPhase::Terminating).await;
+    harness.until("it leaves", |view| view.pods[0].state == PodState::Terminating).await;
     // Starting and stopping another pod takes long enough for this one to have stopped too.
     harness.want(1).await;
     harness.until("another", |view| view.ready_pods().count() == 1).await;
@@ -50,10 +51,9 @@ async fn a_held_pod_is_not_stopped_until_released() {
 #[tokio::test]
 async fn a_drain_times_out() {
     let harness = Harness::with(graceful_app(), |config| {
-        let mut spec = (*crate::support::spec()).clone();
+        let spec = Arc::make_mut(&mut config.apps[0].spec);
         spec.timeouts.total = Duration::from_millis(50);
         spec.timeouts.upgrade = Some(Duration::from_millis(100));
-        config.services[0].spec = spec.into();
     });
     harness.want(1).await;
     let pod = harness.until_ready(1).await.remove(0);
@@ -70,7 +70,7 @@ async fn an_app_that_ignores_term_is_killed() {
     let app = apps::python(r#"on_term(signal.SIG_IGN); server = listen(); note_pid("pid"); serve(server)"#);
     // The setting is above the default of 10 s, so the lower limit shows that it applies.
     let stop_timeout = Duration::from_secs(11);
-    let harness = Harness::with(app, |config| config.services[0].stop_timeout = stop_timeout);
+    let harness = Harness::with(app, |config| Arc::make_mut(&mut config.apps[0].spec).stop_timeout = stop_timeout);
     harness.hold(&[]);
     harness.want(1).await;
     harness.until_ready(1).await;
@@ -138,7 +138,7 @@ async fn shutdown_stops_held_pods_too() {
     harness.want(3).await;
     let pods = harness.until_ready(3).await;
     harness.hold(&pods.iter().collect::<Vec<_>>());
-    let log = std::sync::Arc::clone(&harness.log);
+    let log = Arc::clone(&harness.log);
     harness.end().await;
     let logged = log.lock().unwrap();
     assert_eq!(logged.iter().filter(|line| line.contains("got TERM")).count(), 3, "{logged:#?}");

@@ -1,11 +1,11 @@
 //! Reporting and retrying failed starts.
 
-use crate::support::{Harness, apps, command};
+use crate::support::{Harness, apps, command, config_for, http_check, links_without_sidecars};
+use model::service::PodState;
 use model::world::{Trouble, TroubleKind};
-use platform::process::{Config, Readiness};
-use policy::world::PodPhase;
 use std::os::unix::fs::PermissionsExt;
 use std::time::Duration;
+use supervisor::config::Config;
 
 async fn trouble(harness: &Harness) -> Trouble {
     let view = harness.until("trouble", |view| view.trouble.is_some()).await;
@@ -33,7 +33,7 @@ async fn a_missing_command_is_reported_at_once() {
         assert_eq!(trouble.kind, TroubleKind::StartFailed);
         assert!(trouble.text.contains("`no-such-command-here --port="), "{}", trouble.text);
         assert!(trouble.text.contains("No such file"), "{}", trouble.text);
-        assert_eq!(harness.view().pods[0].phase, PodPhase::Starting);
+        assert_eq!(harness.view().pods[0].state, PodState::Starting);
         harness.want(0).await;
         let after = harness.until("no trouble at zero", |view| view.trouble.is_none()).await;
         assert_eq!(after.ready_pods().count(), 0);
@@ -62,7 +62,7 @@ async fn a_spawn_failure_reports_its_cause() {
         harness.end().await;
     }
     let harness = Harness::with(command(&["true"]), |config| {
-        config.services[0].cwd = Some("/no/such/folder".into());
+        config.apps[0].cwd = Some("/no/such/folder".into());
     });
     harness.want(1).await;
     let text = trouble(&harness).await.text;
@@ -111,7 +111,7 @@ async fn an_app_that_never_listens_is_stopped_and_tried_again() {
         apps::python(r#"note_pid("pid"); print("still warming up", file=sys.stderr, flush=True); time.sleep(1000)"#);
     let harness = Harness::with(app, |config| {
         quick(config);
-        config.services[0].start_timeout = Duration::from_secs(2);
+        config.apps[0].start_timeout = Duration::from_secs(2);
     });
     harness.want(1).await;
     let pid = harness.pid_in("pid").await;
@@ -143,8 +143,8 @@ while True:
 "#,
     );
     let harness = Harness::with(app, |config| {
-        config.services[0].readiness = Readiness::Http("/ready".into());
-        config.services[0].start_timeout = Duration::from_secs(2);
+        config.apps[0].readiness = http_check("/ready");
+        config.apps[0].start_timeout = Duration::from_secs(2);
     });
     harness.want(1).await;
     let text = trouble_with(&harness, "status 503").await.text;
@@ -174,44 +174,32 @@ async fn a_fixed_app_starts_without_a_new_order() {
 #[tokio::test]
 async fn an_invalid_configuration_is_rejected() {
     let cases: [fn(&mut Config); 4] = [
-        |config| config.services[0].command.clear(),
-        |config| config.services.push(config.services[0].clone()),
-        |config| config.services[0].readiness = Readiness::Http("a b".into()),
-        |config| config.guard.program = "/no/such/reaper".into(),
+        |config| config.apps[0].command.clear(),
+        |config| config.apps.push(config.apps[0].clone()),
+        |config| config.apps[0].readiness = http_check("a b"),
+        |config| config.reaper.program = "/no/such/reaper".into(),
     ];
     for change in cases {
-        let service =
-            platform::process::Service::new(crate::support::web(), crate::support::spec(), command(&["true"]));
-        let mut config = Config::new(vec![service], Default::default(), crate::support::reaper());
+        let mut config = config_for(command(&["true"]));
         change(&mut config);
-        let links = platform::process::Links {
-            seats: tokio::sync::mpsc::channel(1).0,
-            holding: tokio::sync::watch::channel(Default::default()).1,
-            now: || model::moment::Moment::MIN,
-        };
         let shutdown = tokio_util::sync::CancellationToken::new();
-        let error = platform::process::start(config, links, shutdown).unwrap_err();
+        let error = supervisor::setup::start(config, links_without_sidecars(), shutdown).unwrap_err();
         println!("{error}");
     }
 }
 
 #[tokio::test]
 async fn without_sidecars_no_pod_becomes_ready() {
-    let service = platform::process::Service::new(crate::support::web(), crate::support::spec(), apps::plain());
-    let mut config = Config::new(vec![service], Default::default(), crate::support::reaper());
-    config.services[0].initial = 1;
-    let links = platform::process::Links {
-        seats: tokio::sync::mpsc::channel(1).0,
-        holding: tokio::sync::watch::channel(Default::default()).1,
-        now: || model::moment::Moment::MIN,
-    };
+    let mut config = config_for(apps::plain());
+    config.apps[0].initial = 1;
     let shutdown = tokio_util::sync::CancellationToken::new();
-    let mut platform = platform::process::start(config, links, shutdown.clone()).unwrap();
+    let (mut platform, _control) =
+        supervisor::setup::start(config, links_without_sidecars(), shutdown.clone()).unwrap();
     let seen = platform.world.wait_for(|world| world.revisions[&crate::support::web()].trouble.is_some());
     let world = tokio::time::timeout(crate::support::DEADLINE, seen).await.unwrap().unwrap().clone();
     let view = &world.revisions[&crate::support::web()];
     assert!(view.trouble.as_ref().unwrap().text.contains("sidecar"), "{:?}", view.trouble);
-    assert_eq!(view.pods[0].phase, PodPhase::Starting);
+    assert_eq!(view.pods[0].state, PodState::Starting);
     shutdown.cancel();
     platform.ended.await.unwrap();
 }

@@ -4,10 +4,11 @@
 use model::moment::Moment;
 use model::revision::RevisionId;
 use model::world::Routes;
-use platform::process::{self, Config, Links, ReaperCommand, Seat, SeatRequest, Service};
 use std::ffi::OsString;
 use std::process::ExitCode;
 use std::sync::Arc;
+use supervisor::config::{App, Config, Links, ReaperCommand, RunningSidecar, SidecarRequest};
+use supervisor::{reaper, setup};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
@@ -17,7 +18,7 @@ mod spec;
 fn main() -> ExitCode {
     let command: Vec<OsString> = std::env::args_os().skip(1).collect();
     if command.first().is_some_and(|first| first == "__guard") {
-        return process::reaper::serve();
+        return reaper::serve();
     }
     match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime.block_on(host(command)),
@@ -29,16 +30,16 @@ fn main() -> ExitCode {
 }
 
 async fn host(command: Vec<OsString>) -> ExitCode {
-    let mut service = Service::new(RevisionId::new("default", "host"), spec::spec(), command);
-    service.initial = 1;
-    let mut config = Config::new(vec![service], Routes::default(), ReaperCommand::own("__guard"));
+    let mut app = App::new(RevisionId::new("default", "host"), spec::spec(), command);
+    app.initial = 1;
+    let mut config = Config::new(vec![app], Routes::default(), ReaperCommand::own("__guard"));
     config.output.sink = Arc::new(|line| println!("{}", line.text));
-    let (seats, requests) = mpsc::channel(4);
+    let (sidecars, requests) = mpsc::channel(4);
     tokio::spawn(run_sidecars(requests));
     let holding = watch::channel(Arc::default()).1;
-    let links = Links { seats, holding, now: || Moment::MIN };
-    match process::start(config, links, CancellationToken::new()) {
-        Ok(platform) => {
+    let links = Links { sidecars, holding, now: || Moment::MIN };
+    match setup::start(config, links, CancellationToken::new()) {
+        Ok((platform, _control)) => {
             let _ = platform.ended.await;
             ExitCode::SUCCESS
         }
@@ -49,8 +50,8 @@ async fn host(command: Vec<OsString>) -> ExitCode {
     }
 }
 
-async fn run_sidecars(mut requests: mpsc::Receiver<SeatRequest>) {
-    while let Some(SeatRequest { app, reply, .. }) = requests.recv().await {
+async fn run_sidecars(mut requests: mpsc::Receiver<SidecarRequest>) {
+    while let Some(SidecarRequest { upstream, reply, .. }) = requests.recv().await {
         let shutdown = CancellationToken::new();
         let (closed, ended) = oneshot::channel();
         let token = shutdown.clone();
@@ -58,6 +59,6 @@ async fn run_sidecars(mut requests: mpsc::Receiver<SeatRequest>) {
             token.cancelled().await;
             let _ = closed.send(());
         });
-        let _ = reply.send(Ok(Seat { address: app, shutdown, ended }));
+        let _ = reply.send(Ok(RunningSidecar { address: upstream, shutdown, ended }));
     }
 }

@@ -1,9 +1,10 @@
 //! No child process outlives the platform.
 
 use crate::support::{Harness, apps};
-use platform::process::Config;
 use std::process::{Command, Stdio};
+use std::sync::Arc;
 use std::time::Duration;
+use supervisor::config::Config;
 
 /// An app that starts a daemon in its own session, then listens.
 const WITH_DAEMON: &str = r#"
@@ -14,7 +15,7 @@ serve(listen())
 
 /// Shortens the grace period, because the daemons ignore SIGTERM.
 fn brief(config: &mut Config) {
-    config.services[0].stop_timeout = Duration::from_millis(200);
+    Arc::make_mut(&mut config.apps[0].spec).stop_timeout = Duration::from_millis(200);
 }
 
 #[tokio::test]
@@ -134,7 +135,8 @@ note_pid("pid")
 serve(listen())
 "#,
     );
-    let harness = Harness::with(app, |config| config.services[0].stop_timeout = Duration::from_secs(1));
+    let harness =
+        Harness::with(app, |config| Arc::make_mut(&mut config.apps[0].spec).stop_timeout = Duration::from_secs(1));
     harness.hold(&[]);
     harness.want(1).await;
     harness.until_ready(1).await;
@@ -174,7 +176,7 @@ log("open: " + " ".join(sorted(n for n in os.listdir("/proc/self/fd") if os.path
 serve(listen())
 "#,
     );
-    let harness = Harness::with(app, |config| config.guard.soft_nofile = Some(77));
+    let harness = Harness::with(app, |config| config.reaper.soft_nofile = Some(77));
     harness.want(1).await;
     harness.until_ready(1).await;
     harness.until_logged("open").await;
@@ -199,7 +201,7 @@ serve(listen())
 #[tokio::test]
 async fn nothing_outlives_a_killed_zeroscale() {
     let dir = tempfile::tempdir().unwrap();
-    let mut host = Command::new(env!("CARGO_BIN_EXE_platform-host"))
+    let mut host = Command::new(env!("CARGO_BIN_EXE_supervisor-host"))
         .args(apps::python(WITH_DAEMON))
         .current_dir(dir.path())
         .stdin(Stdio::null())
@@ -235,7 +237,7 @@ fn nothing_outlives_a_dropped_runtime() {
 #[tokio::test]
 async fn a_reaper_that_exits_at_once_is_reported() {
     let harness = Harness::with(apps::plain(), |config| {
-        config.guard.program = "true".into();
+        config.reaper.program = "true".into();
     });
     harness.want(1).await;
     let view = harness.until("trouble", |view| view.trouble.is_some()).await;

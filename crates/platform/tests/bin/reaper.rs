@@ -1,0 +1,5 @@
+//! The reaper, by its released path.
+
+fn main() -> std::process::ExitCode {
+    platform::process::reaper::serve()
+}
