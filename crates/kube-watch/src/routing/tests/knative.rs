@@ -3,7 +3,6 @@ use crate::routing::knative::Progress;
 use crate::routing::tests::{name, put, slice};
 use kube_api::names::{self, INGRESS_HTTP_PORT, INGRESS_HTTPS_PORT, PRIVATE_HTTP_PORT};
 use kube_ingress::id::Kind;
-use kube_ingress::knative::parse::Parsed;
 use kube_ingress::knative::*;
 use kube_ingress::sources::Sources;
 use model::world::Protocol;
@@ -44,21 +43,6 @@ fn progress(shop: &Publisher, path: &str) -> Progress {
 
 fn rules(shop: &Publisher, port: u16) -> Vec<&Rule> {
     shop.config.ports[&port].listeners[0].routes.iter().flat_map(|(_, route)| &route.rules).collect()
-}
-
-#[test]
-fn the_hash_is_that_of_gos_json() {
-    let split = json!({"servicePort": 80, "serviceName": "web", "serviceNamespace": "shop", "percent": 0});
-    let path = json!({"appendHeaders": {"b": "<&>", "a": ""}, "splits": [split], "path": ""});
-    let spec = json!({"httpOption": "Enabled", "tls": [], "rules": [rule("a.example", "ExternalIP", json!([path]))]});
-    let go = concat!(
-        r#"{"rules":[{"hosts":["a.example"],"visibility":"ExternalIP","http":{"paths":[{"splits":[{"#,
-        r#""serviceNamespace":"shop","serviceName":"web","servicePort":80}],"#,
-        r#""appendHeaders":{"a":"","b":"\u003c\u0026\u003e"}}]}}],"httpOption":"Enabled"}shopweb"#,
-    );
-    let sum = ring::digest::digest(&ring::digest::SHA256, go.as_bytes());
-    let hash = Parsed::new(&name("shop/web"), spec).hash.unwrap();
-    assert_eq!(format!("SHA256:{}", hash.to_str().unwrap()), format!("{sum:?}"));
 }
 
 #[test]

@@ -1,87 +1,33 @@
-mod annotations;
 mod knative;
-mod moving;
-mod tenants;
-mod unknown;
+#[path = "../../../../kube-ingress/tests/routing/objects.rs"]
+mod objects;
 
 use super::Publisher;
 use crate::cluster::scaled::Scaled;
-use kube_api::cache::{Cache, Entry};
-use kube_api::name::Name;
+use kube_api::cache::Entry;
 use kube_api::resource::spec::PortRef;
+use kube_ingress::Options;
 use kube_ingress::id::Kind;
-use kube_ingress::sources::Sources;
-use kube_ingress::*;
-use routes::Host;
+use objects::{GATEWAY_PORT, name, route, shop_objects, slice, store, to_web};
 use routes::Target;
 use routes::rule::Route;
 use serde_json::{Value, json};
 use std::sync::Arc;
 
-const GATEWAY_PORT: u16 = 10_000;
-
-pub(super) fn name(text: &str) -> Name {
-    let (namespace, name) = text.split_once('/').unwrap();
-    Name::new(namespace, name)
-}
-
-/// Stores the object as a watch would, or with `null` deletes it.
-pub(super) fn put(publisher: &mut Publisher, kind: Kind, path: &str, object: Value) {
-    fn set<T: Entry>(all: &Sources, cache: &Cache<T>, (kind, name, object): (Kind, Name, Value)) {
-        let object: Option<T::Object> = serde_json::from_value(object).unwrap();
-        let entry = object.map(|object| T::new(name.clone(), object, cache.get(&name).as_deref()));
-        cache.set(&name, entry, |name, entry| all.changed(kind, name, entry));
-    }
-    let all = &publisher.sources;
-    let change = (kind, name(path), object);
-    match kind {
-        Kind::GatewayClass => set(all, &all.classes, change),
-        Kind::Gateway => set(all, &all.gateways, change),
-        Kind::HttpRoute => set(all, &all.http_routes, change),
-        Kind::GrpcRoute => set(all, &all.grpc_routes, change),
-        Kind::Ingress => set(all, &all.ingresses, change),
-        Kind::KnativeIngress => set(all, &all.knative, change),
-        Kind::ReferenceGrant => set(all, &all.grants, change),
-        Kind::Namespace => set(all, &all.namespaces, change),
-        Kind::Secret => set(all, &all.secrets, change),
-        Kind::Service => set(all, &all.services, change),
-        Kind::EndpointSlice => set(all, &all.slices, change),
-    }
+fn put(publisher: &mut Publisher, kind: Kind, path: &str, object: Value) {
+    store(&publisher.sources, kind, path, object);
     publisher.update();
 }
 
-fn gateway(listener: Value) -> Value {
-    let mut base = json!({"name": "http", "port": 80, "protocol": "HTTP"});
-    json_patch::merge(&mut base, &listener);
-    json!({"spec": {"gatewayClassName": "ours", "listeners": [base]}})
-}
-
-pub(super) fn route(rules: Value) -> Value {
-    json!({"spec": {"parentRefs": [{"namespace": "shop", "name": "edge"}], "rules": rules}})
-}
-
-fn to_web() -> Value {
-    route(json!([{"backendRefs": [{"name": "web", "port": 80}]}]))
-}
-
-pub(super) fn slice(manager: &str, ip: &str) -> Value {
-    let labels = json!({"kubernetes.io/service-name": "web", "endpointslice.kubernetes.io/managed-by": manager});
-    json!({"metadata": {"labels": labels}, "ports": [{"port": 8080}], "endpoints": [{"addresses": [ip]}]})
-}
-
-/// A Gateway, a Service and a route between them.
-pub(super) fn shop() -> Publisher {
+fn shop() -> Publisher {
     let mut shop = Publisher::new(Arc::default(), true);
-    let service = json!({"spec": {"ports": [{"port": 80, "targetPort": GATEWAY_PORT}]}});
-    put(&mut shop, Kind::HttpRoute, "shop/web", to_web());
-    put(&mut shop, Kind::Gateway, "shop/edge", gateway(json!({})));
-    put(&mut shop, Kind::GatewayClass, "/ours", json!({"spec": {"controllerName": "zeroscale.dev/gateway"}}));
-    put(&mut shop, Kind::Service, &format!("/{}", gateway::service_name(&name("shop/edge"))), service.clone());
-    put(&mut shop, Kind::Service, "shop/web", service);
+    for (kind, path, object) in shop_objects() {
+        put(&mut shop, kind, &path, object);
+    }
     shop
 }
 
-pub(super) fn served(publisher: &Publisher) -> Vec<Arc<Route>> {
+fn served(publisher: &Publisher) -> Vec<Arc<Route>> {
     publisher.config.ports[&GATEWAY_PORT].listeners[0].routes.iter().map(|(_, route)| route.clone()).collect()
 }
 
@@ -161,52 +107,6 @@ fn a_route_moves_to_an_external_name_once_it_has_resolved() {
 }
 
 #[test]
-fn a_namespace_selector_follows_the_labels() {
-    let mut shop = shop();
-    let namespaces = json!({"from": "Selector", "selector": {"matchLabels": {"public": "yes"}}});
-    put(&mut shop, Kind::Gateway, "shop/edge", gateway(json!({"allowedRoutes": {"namespaces": namespaces}})));
-    for (value, routes) in [("yes", 1), ("no", 0)] {
-        put(&mut shop, Kind::Namespace, "/shop", json!({"metadata": {"labels": {"public": value}}}));
-        assert_eq!(served(&shop).len(), routes);
-    }
-}
-
-#[test]
-fn an_unsupported_check_is_never_skipped() {
-    let mut shop = shop();
-    let web = json!([{"name": "web", "port": 80}]);
-    let guarded =
-        |filter| json!({"matches": [{"path": {"value": "/admin"}}], "filters": [{"type": filter}], "backendRefs": web});
-    let rules = json!([guarded("ExtensionRef"), guarded("ExternalAuth"), {"backendRefs": web}]);
-    put(&mut shop, Kind::HttpRoute, "shop/web", route(rules));
-    assert_eq!(target(&shop), Target::Unresolved);
-    assert_eq!(served(&shop)[0].rules.iter().map(|rule| rule.backends.len()).collect::<Vec<_>>(), [1, 0, 1]);
-
-    let mut mutual = gateway(json!({"protocol": "HTTPS"}));
-    mutual["spec"]["tls"] = json!({"frontend": {}});
-    put(&mut shop, Kind::Gateway, "shop/edge", mutual);
-    assert!(!shop.config.ports.contains_key(&GATEWAY_PORT));
-}
-
-#[test]
-fn a_default_backend_comes_after_the_rules_of_every_ingress() {
-    let mut shop = shop();
-    let backend = json!({"service": {"name": "web", "port": {"number": 80}}});
-    let rules = json!([{"host": "*.shop.test", "http": {"paths": [{"backend": backend}]}}]);
-    put(
-        &mut shop,
-        Kind::Ingress,
-        "shop/a",
-        json!({"spec": {"ingressClassName": "zeroscale", "defaultBackend": backend}}),
-    );
-    put(&mut shop, Kind::Ingress, "shop/b", json!({"spec": {"ingressClassName": "zeroscale", "rules": rules}}));
-    put(&mut shop, Kind::Ingress, "shop/c", json!({"spec": {"ingressClassName": "other", "rules": rules}}));
-    let routes = shop.config.ports[&8080].listeners[0].routes.iter().map(|(host, route)| (host.clone(), &*route.name));
-    let expected = [(Host::OneLabel("shop.test".into()), "Ingress shop/b"), (Host::Any, "Ingress shop/a")];
-    assert_eq!(routes.collect::<Vec<_>>(), expected);
-}
-
-#[test]
 fn an_upstream_never_has_a_reserved_address_whichever_comes_first() {
     use crate::cluster::reserved::{Owner, Reserved};
     for (owner, is_served) in [
@@ -228,33 +128,23 @@ fn an_upstream_never_has_a_reserved_address_whichever_comes_first() {
     }
 }
 
-#[test]
-fn gateway_matches_may_be_patterns_and_an_invalid_one_does_not_open_a_guarded_rule() {
-    let mut shop = shop();
-    let rule = |path: &str| {
-        let pattern = |name: &str, value: &str| json!({"type": "RegularExpression", "name": name, "value": value});
-        let matches = json!([{"path": pattern("", path), "headers": [pattern("X-A", "v.")], "queryParams": [pattern("q", "[0-9]+")]}]);
-        let cors = json!({"type": "CORS", "cors": {"allowOrigins": ["*"], "allowCredentials": true}});
-        json!({"matches": matches, "filters": [cors], "backendRefs": [{"name": "web", "port": 80}]})
-    };
-    let mut web = route(json!([rule("/a/.+"), rule("/b/(?!x)")]));
-    put(&mut shop, Kind::HttpRoute, "shop/web", web.clone());
-    let [only] = &served(&shop)[0].rules[..] else { panic!("the invalid rule is dropped") };
-    let values = [&b"/a/b"[..], b"v1", b"12"];
-    assert!(
-        only.matches[0]
-            .patterns
-            .iter()
-            .zip(values)
-            .all(|((_, it), value)| it.is_match(value) && !it.is_match(&[b"x", value].concat()))
-    );
-    assert_eq!(
-        only.guards.as_ref().unwrap().cors.as_ref().unwrap().headers(Some(b"https://a"), None)[0].1,
-        "https://a"
-    );
-
-    web["metadata"] = json!({"annotations": {"zeroscale.dev/guards": "allow: 192.0.2.0/24"}});
-    put(&mut shop, Kind::HttpRoute, "shop/web", web);
-    let guards: Vec<_> = served(&shop)[0].rules.iter().map(|rule| rule.guards.clone().unwrap()).collect();
-    assert!(guards[0].allow.is_some() && guards[0].cors.is_some() && guards[1].closed);
+#[tokio::test]
+async fn endpoints_are_published_while_routes_are_being_translated() {
+    for (manager, is_published) in [("other", true), ("zeroscale.dev", false)] {
+        let mut shop = shop();
+        put(&mut shop, Kind::EndpointSlice, "shop/web-1", slice("other", "10.0.0.1"));
+        let (sender, published) = tokio::sync::watch::channel(Default::default());
+        shop.publish(&sender);
+        let sources = shop.sources.clone();
+        let translating = async {
+            store(&sources, Kind::EndpointSlice, "shop/web-1", slice(manager, "10.0.0.2"));
+            // The publisher runs while this yields.
+            tokio::task::yield_now().await;
+            format!("{:?}", published.borrow().upstreams)
+        };
+        let meanwhile = shop.follow_endpoints_during(translating, &sender).await;
+        assert_eq!(meanwhile.contains("10.0.0.2"), is_published, "{meanwhile}");
+        shop.update_aside(&sender).await;
+        assert_eq!(endpoints(&shop), "[10.0.0.2:8080]");
+    }
 }

@@ -1,5 +1,6 @@
-use crate::routing::Publisher;
-use crate::routing::tests::{put, shop};
+//! Ingresses and their annotations.
+
+use crate::shop::{Shop, put, shop};
 use kube_ingress::check::Report;
 use kube_ingress::id::Kind;
 use kube_ingress::{Options, Reason};
@@ -13,7 +14,7 @@ fn check(objects: &[Value]) -> Report {
 }
 
 /// `annotations` are lines of `NAME=VALUE`. A name without a slash gets ingress-nginx's prefix.
-pub(super) fn ingress(name: &str, age: u32, url: &str, annotations: &str) -> Value {
+pub(crate) fn ingress(name: &str, age: u32, url: &str, annotations: &str) -> Value {
     let key = |name: &str| {
         if name.contains('/') {
             name.to_owned()
@@ -36,7 +37,7 @@ pub(super) fn ingress(name: &str, age: u32, url: &str, annotations: &str) -> Val
 }
 
 /// Adds an Ingress, and its Service.
-pub(super) fn add(shop: &mut Publisher, ingress: Value) {
+pub(crate) fn add(shop: &mut Shop, ingress: Value) {
     let name = ["namespace", "name"].map(|field| ingress["metadata"][field].as_str().unwrap()).join("/");
     put(shop, Kind::Service, &name, json!({"spec": {"ports": [{"port": 80}]}}));
     put(shop, Kind::EndpointSlice, &name, slice(&name, true));
@@ -49,8 +50,8 @@ fn slice(service: &str, is_ready: bool) -> Value {
     json!({"metadata": {"labels": labels}, "ports": [{"port": 80}], "endpoints": endpoints})
 }
 
-pub(super) fn rules(shop: &Publisher, name: &str) -> Vec<Rule> {
-    let routes = shop.config.ports[&8080].listeners[0].routes.iter().filter(|(_, route)| route.name.ends_with(name));
+pub(crate) fn rules(shop: &Shop, name: &str) -> Vec<Rule> {
+    let routes = shop.ports[&8080].listeners[0].routes.iter().filter(|(_, route)| route.name.ends_with(name));
     routes.flat_map(|(_, route)| route.rules.clone()).filter(|rule| !rule.is_default).collect()
 }
 
@@ -208,7 +209,7 @@ fn a_guarded_path_covers_all_that_it_covers_in_ingress_nginx() {
     let mut shop = shop();
     add(&mut shop, ingress("shop/admin", 0, "h/admin", allow));
     add(&mut shop, ingress("shop/open", 0, "h/admin/open", "proxy-body-size=1m"));
-    let covers = |shop: &Publisher, name, path| rules(shop, name)[0].matches.iter().any(|it| it.covers(path));
+    let covers = |shop: &Shop, name, path| rules(shop, name)[0].matches.iter().any(|it| it.covers(path));
     for namespace in ["shop", "other"] {
         let name = format!("{namespace}/web");
         add(&mut shop, ingress(&name, 0, "h/(.*)", "rewrite-target=/$1"));
@@ -292,7 +293,7 @@ fn a_host_under_tls_redirects_before_it_asks_for_a_password_even_without_its_cer
             let mut shop = shop();
             let mut both = [ingress("shop/web", 0, "h/", auth), ingress("shop/api", 0, "h/api", "")];
             add(&mut shop, both[0].clone());
-            let redirect = |shop: &Publisher| rules(shop, "web")[0].guards.as_ref().unwrap().https_redirect;
+            let redirect = |shop: &Shop| rules(shop, "web")[0].guards.as_ref().unwrap().https_redirect;
             assert_ne!(redirect(&shop), Some(HttpsRedirect::Always));
             both[usize::from(!is_own)]["spec"]["tls"] = json!([tls]);
             both.into_iter().for_each(|ingress| add(&mut shop, ingress));
@@ -307,7 +308,7 @@ fn a_host_without_paths_gets_its_redirect_and_an_invalid_origin_leaves_the_other
     let mut bare = ingress("shop/old", 0, "h/", "permanent-redirect=https://new.example/");
     bare["spec"]["rules"] = json!([{"host": "h"}]);
     add(&mut shop, bare);
-    let (host, route) = &shop.config.ports[&8080].listeners[0].routes[0];
+    let (host, route) = &shop.ports[&8080].listeners[0].routes[0];
     assert!(*host == Host::Exact("h".into()) && route.rules[0].rewrite.as_ref().unwrap().redirect.is_some());
     let cors = guards("enable-cors=true\ncors-allow-origin=example.com, https://a").cors.unwrap();
     assert!(!cors.headers(Some(b"https://a"), None).is_empty() && cors.headers(Some(b"https://b"), None).is_empty());
@@ -332,7 +333,7 @@ fn a_canary_shares_the_main_rule_and_its_guards_whichever_is_older() {
         Vec::from_iter(rule.backends.iter().map(share)).join(" ").replace("shop/", "").replace(":80", "")
     };
     // The shop's HTTPRoute leads to the same Service without a check, which is reported too.
-    let with_conflicts = |shop: &Publisher| {
+    let with_conflicts = |shop: &Shop| {
         let all = shop.table.conflicts(Options::default());
         all.values().filter(|problems| problems.iter().any(|problem| problem.reason != Reason::UnguardedPath)).count()
     };
@@ -352,7 +353,7 @@ fn a_canary_shares_the_main_rule_and_its_guards_whichever_is_older() {
         let cookie = &all[2].matches[0].patterns[0].1;
         assert!(cookie.is_match(b"a=1; new=always") && !cookie.is_match(b"renew=always"));
         assert_eq!(with_conflicts(&shop), 1);
-        assert!(shop.config.upstreams.contains_key("shop/new:80"));
+        assert!(shop.upstream("shop/new:80").is_some());
 
         for (is_ready, count) in [(false, 1), (true, 5)] {
             put(&mut shop, Kind::EndpointSlice, "shop/new", slice("shop/new", is_ready));
@@ -388,9 +389,9 @@ fn a_secret_is_read_in_the_layout_that_the_ingress_names() {
     assert_eq!(guards(auth).basic_auth.unwrap().users, None);
 }
 
-fn with_tls(mut ingress: Value, host: &str, shop: &mut Publisher) -> Value {
+fn with_tls(mut ingress: Value, host: &str, shop: &mut Shop) -> Value {
     let namespace = ingress["metadata"]["namespace"].as_str().unwrap().to_owned();
-    let chain = base64::Engine::encode(&base64::engine::general_purpose::STANDARD, &namespace);
+    let chain = k8s_openapi::ByteString(namespace.clone().into_bytes());
     put(shop, Kind::Secret, &format!("{namespace}/tls"), json!({"data": {"tls.crt": chain}}));
     ingress["spec"]["tls"] = json!([{"hosts": [host], "secretName": "tls"}]);
     ingress
@@ -398,8 +399,8 @@ fn with_tls(mut ingress: Value, host: &str, shop: &mut Publisher) -> Value {
 
 #[test]
 fn a_host_keeps_its_certificate_whatever_a_newer_namespace_lists() {
-    let of = |shop: &Publisher, host: &str| {
-        let all = &shop.config.ports[&8443].certificates;
+    let of = |shop: &Shop, host: &str| {
+        let all = &shop.ports[&8443].certificates;
         let listed = |wanted: Host| {
             Some(Vec::from_iter(all.iter().filter(|it| it.0 == wanted).map(|it| it.1.name.to_string())).join(" "))
         };
@@ -456,4 +457,22 @@ fn a_reserved_host_gets_only_its_owners_rules() {
     assert_eq!((names(Host::OneLabel("x".into())), names(Host::Any).len()), (vec!["Ingress evil/all".to_owned()], 0));
     assert_eq!(Vec::from_iter(shop.table.conflicts(options).keys().map(ToString::to_string)), ["Ingress evil/path"]);
     assert_eq!(rules(&shop, "evil/path").len(), 1);
+}
+
+#[test]
+fn a_default_backend_comes_after_the_rules_of_every_ingress() {
+    let mut shop = shop();
+    let backend = json!({"service": {"name": "web", "port": {"number": 80}}});
+    let rules = json!([{"host": "*.shop.test", "http": {"paths": [{"backend": backend}]}}]);
+    put(
+        &mut shop,
+        Kind::Ingress,
+        "shop/a",
+        json!({"spec": {"ingressClassName": "zeroscale", "defaultBackend": backend}}),
+    );
+    put(&mut shop, Kind::Ingress, "shop/b", json!({"spec": {"ingressClassName": "zeroscale", "rules": rules}}));
+    put(&mut shop, Kind::Ingress, "shop/c", json!({"spec": {"ingressClassName": "other", "rules": rules}}));
+    let routes = shop.ports[&8080].listeners[0].routes.iter().map(|(host, route)| (host.clone(), &*route.name));
+    let expected = [(Host::OneLabel("shop.test".into()), "Ingress shop/b"), (Host::Any, "Ingress shop/a")];
+    assert_eq!(routes.collect::<Vec<_>>(), expected);
 }

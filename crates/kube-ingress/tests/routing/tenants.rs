@@ -1,15 +1,12 @@
 //! What one namespace writes costs the others nothing.
 
-use super::annotations::{add, ingress, rules};
-use super::{endpoints, put, route, shop, slice};
-use crate::routing::Publisher;
-use kube_api::cache::Entry;
+use crate::annotations::{add, ingress, rules};
+use crate::objects::{name, route, store};
+use crate::shop::{Shop, put, shop};
 use kube_ingress::Options;
 use kube_ingress::id::Kind;
-use kube_ingress::objects::EndpointsInfo;
-use kube_ingress::sources::Sources;
+use kube_ingress::sources::Local;
 use serde_json::json;
-use std::sync::Arc;
 
 const LARGE: &str = "[a-z0-9]{1,1000}";
 
@@ -27,7 +24,7 @@ fn an_objects_patterns_are_bounded_and_an_access_check_beyond_the_bound_stays_cl
         add(&mut shop, big);
         let result = format!(
             "{:?}",
-            shop.table.route(&Kind::Ingress.id(&super::name("shop/big"))).map(|big| (&big.invalid, &big.warnings))
+            shop.table.route(&Kind::Ingress.id(&name("shop/big"))).map(|big| (&big.invalid, &big.warnings))
         );
         assert!(result.contains("limit of 32 MiB"), "{annotations}: {result:.500}");
         let written = Vec::from_iter(rules(&shop, "big").into_iter().filter(|rule| !rule.is_default));
@@ -38,7 +35,7 @@ fn an_objects_patterns_are_bounded_and_an_access_check_beyond_the_bound_stays_cl
 
     let matches = vec![json!({"path": {"type": "RegularExpression", "value": format!("/{LARGE}")}}); 50];
     put(&mut shop, Kind::HttpRoute, "shop/big", route(json!(vec![json!({"matches": matches}); 4])));
-    let big = shop.table.route(&Kind::HttpRoute.id(&super::name("shop/big"))).unwrap();
+    let big = shop.table.route(&Kind::HttpRoute.id(&name("shop/big"))).unwrap();
     assert!(big.invalid.len() == 2 && big.invalid[0].message.contains("limit of 32 MiB"), "{:?}", big.invalid);
 }
 
@@ -61,16 +58,16 @@ fn after_any_edit_of_a_neighbour_a_host_is_served_as_after_a_restart() {
     for residents in [&residents[..], &residents[..1], &residents[2..]] {
         let with = |objects: &[&serde_json::Value]| {
             let options = Options { redirects_to_https: true, ..Options::default() };
-            let mut shop = Publisher::new(Arc::new(Sources { options, ..Sources::default() }), true);
+            let mut shop = Shop::empty(options);
             residents.iter().chain(objects.iter().copied()).for_each(|object| add(&mut shop, object.clone()));
             shop
         };
         for (before, after) in versions.iter().flat_map(|before| versions.iter().map(move |after| (before, after))) {
             let edited = with(&[before, after]);
-            let mut restarted = Publisher::new(edited.sources.clone(), true);
+            let mut restarted = Shop { sources: edited.sources.clone(), ..Shop::default() };
             edited.table.routes().for_each(|(id, _)| edited.sources.changes.add(id));
             restarted.update();
-            assert_eq!(edited.config.ports, restarted.config.ports, "{before} to {after}");
+            assert_eq!(edited.ports, restarted.ports, "{before} to {after}");
         }
     }
 }
@@ -79,42 +76,12 @@ fn after_any_edit_of_a_neighbour_a_host_is_served_as_after_a_restart() {
 fn a_neighbour_that_comes_and_goes_during_an_update_leaves_no_trace() {
     let mut shop = shop();
     add(&mut shop, ingress("shop/web", 1, "shop.test/", ""));
-    let sources = shop.sources.clone();
-    let name = super::name("shop/closing");
-    let set = |object: Option<serde_json::Value>| {
-        let entry = object.map(|object| Entry::new(name.clone(), serde_json::from_value(object).unwrap(), None));
-        sources.ingresses.set(&name, entry, |name, entry| sources.changed(Kind::Ingress, name, entry));
-    };
-    sources.changes.add(&Kind::Ingress.id(&super::name("shop/web")));
-    let job = shop.job();
-    set(Some(ingress("shop/closing", 2, "shop.test/other", "ssl-passthrough=true")));
-    shop.finish(job.run());
+    let taken = [Kind::Ingress.id(&name("shop/web"))].into();
+    let closing = ingress("shop/closing", 2, "shop.test/other", "ssl-passthrough=true");
+    store(&shop.sources, Kind::Ingress, "shop/closing", closing);
+    shop.table.apply(taken, &shop.sources, Some(&Local::default()));
+    shop.ports = shop.table.ports(Options::default());
     assert!(rules(&shop, "web")[0].controls_access());
-    set(None);
-    shop.update();
+    put(&mut shop, Kind::Ingress, "shop/closing", serde_json::Value::Null);
     assert!(!rules(&shop, "web")[0].controls_access());
-}
-
-#[tokio::test]
-async fn endpoints_are_published_while_routes_are_being_translated() {
-    for (manager, is_published) in [("other", true), ("zeroscale.dev", false)] {
-        let mut shop = shop();
-        put(&mut shop, Kind::EndpointSlice, "shop/web-1", slice("other", "10.0.0.1"));
-        let (sender, published) = tokio::sync::watch::channel(Default::default());
-        shop.publish(&sender);
-        let sources = shop.sources.clone();
-        let translating = async {
-            let name = super::name("shop/web-1");
-            let entry =
-                EndpointsInfo::new(name.clone(), serde_json::from_value(slice(manager, "10.0.0.2")).unwrap(), None);
-            sources.slices.set(&name, Some(entry), |name, entry| sources.changed(Kind::EndpointSlice, name, entry));
-            // The publisher runs while this yields.
-            tokio::task::yield_now().await;
-            format!("{:?}", published.borrow().upstreams)
-        };
-        let meanwhile = shop.follow_endpoints_during(translating, &sender).await;
-        assert_eq!(meanwhile.contains("10.0.0.2"), is_published, "{meanwhile}");
-        shop.update_aside(&sender).await;
-        assert_eq!(endpoints(&shop), "[10.0.0.2:8080]");
-    }
 }

@@ -1,16 +1,14 @@
 //! What those who come from another controller rely on, and whether `check` tells them the truth.
 
-use super::annotations::{add, ingress, rules};
-use super::{put, shop, slice};
-use crate::routing::Publisher;
+use crate::annotations::{add, ingress, rules};
+use crate::objects::slice;
+use crate::shop::{Shop, put, shop};
 use kube_ingress::Options;
 use kube_ingress::check::check;
 use kube_ingress::id::Kind;
-use kube_ingress::sources::Sources;
 use routes::Target;
 use routes::guards::HttpsRedirect::{self, Always, ExceptChallenges, Never};
 use serde_json::{Value, json};
-use std::sync::Arc;
 
 const REDIRECTING: Options = Options { redirects_to_https: true, reserves_hosts: false };
 
@@ -19,11 +17,11 @@ fn with_tls(mut ingress: Value, host: &str) -> Value {
     ingress
 }
 
-fn redirecting() -> Publisher {
-    Publisher::new(Arc::new(Sources { options: REDIRECTING, ..Sources::default() }), true)
+fn redirecting() -> Shop {
+    Shop::empty(REDIRECTING)
 }
 
-fn redirect_of_web(shop: &Publisher) -> Option<HttpsRedirect> {
+fn redirect_of_web(shop: &Shop) -> Option<HttpsRedirect> {
     rules(shop, "web")[0].guards.as_ref()?.https_redirect
 }
 
@@ -64,7 +62,7 @@ fn a_canary_inherits_tls_and_a_scaled_service_gets_none() {
     let backends = rules(&shop, "web").remove(0).backends;
     assert_eq!(backends.len(), 2);
     for backend in backends {
-        assert!(matches!(&backend.target, Target::Upstream(id) if shop.config.upstreams[id].tls), "{backend:?}");
+        assert!(matches!(&backend.target, Target::Upstream(id) if shop.upstream(id).unwrap().tls), "{backend:?}");
     }
     put(&mut shop, Kind::EndpointSlice, "shop/ours", slice(kube_api::names::MANAGER, "10.0.0.2"));
     assert_eq!(rules(&shop, "web")[0].backends[0].target, Target::Unresolved);

@@ -1,7 +1,7 @@
 //! No Gateway API object is served that is understood only in part.
 
-use super::{GATEWAY_PORT, name, put, served, shop};
-use crate::routing::Publisher;
+use crate::objects::{GATEWAY_PORT, name, route};
+use crate::shop::{Shop, put, served, shop};
 use kube_ingress::Options;
 use kube_ingress::check::check;
 use kube_ingress::id::Kind;
@@ -75,7 +75,7 @@ fn outcome(objects: &[(Kind, &str, Value)]) -> (Vec<String>, String) {
     for (kind, path, object) in objects {
         put(&mut shop, *kind, path, object.clone());
     }
-    let mut open = if shop.config.ports.contains_key(&GATEWAY_PORT) { served(&shop) } else { Vec::new() };
+    let mut open = if shop.ports.contains_key(&GATEWAY_PORT) { served(&shop) } else { Vec::new() };
     open.retain(|route| {
         let mut backends = route.rules.iter().filter(|rule| !rule.controls_access()).flat_map(|rule| &rule.backends);
         backends.any(|backend| backend.target != Target::Unresolved)
@@ -83,7 +83,7 @@ fn outcome(objects: &[(Kind, &str, Value)]) -> (Vec<String>, String) {
     (open.iter().map(|route| route.name.to_string()).collect(), problems(&shop))
 }
 
-fn problems(shop: &Publisher) -> String {
+fn problems(shop: &Shop) -> String {
     let gateway = shop.table.gateway(&name("shop/edge")).unwrap();
     let of_listeners = Vec::from_iter(gateway.listeners.iter().map(|listener| &listener.rejected));
     let of_routes = Vec::from_iter(shop.table.routes().map(|(_, route)| (&route.invalid, &route.unresolved)));
@@ -131,13 +131,13 @@ fn no_wider_listener_or_rule_takes_over_what_is_refused() {
         "shop/edge",
         json!({"spec": {"gatewayClassName": "ours", "listeners": [any, admin]}}),
     );
-    let listeners = shop.config.ports[&GATEWAY_PORT].listeners.iter();
+    let listeners = shop.ports[&GATEWAY_PORT].listeners.iter();
     let routes = Vec::from_iter(listeners.map(|listener| (listener.host.clone(), listener.routes.is_empty())));
     assert_eq!(routes, [(Host::Any, false), (Host::Exact("admin.test".into()), true)]);
 
     let rule =
         json!({"matches": [{"path": {"value": "/admin"}}], "filters": [{"type": "Login", "login": {"realm": "a"}}]});
-    put(&mut shop, Kind::HttpRoute, "shop/admin", super::route(json!([rule])));
+    put(&mut shop, Kind::HttpRoute, "shop/admin", route(json!([rule])));
     assert!(served(&shop).iter().any(|route| route.name.ends_with("admin") && route.rules[0].controls_access()));
 }
 
