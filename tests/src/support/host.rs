@@ -77,7 +77,8 @@ impl Host {
 impl Drop for Host {
     fn drop(&mut self) {
         self.state.stop.store(true, SeqCst);
-        let _ = self.thread.take().map(JoinHandle::join);
+        let ended = self.thread.take().map_or(Ok(()), JoinHandle::join);
+        assert!(std::thread::panicking() || ended.is_ok(), "the host's thread has panicked");
     }
 }
 

@@ -2,6 +2,8 @@
 
 use super::{TIMEOUT, poll};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 use tokio::net::{TcpListener, TcpStream};
@@ -29,12 +31,35 @@ pub async fn until_closed(address: SocketAddr) {
 }
 
 /// A listener with a task per connection. It runs until it is stopped or its runtime ends.
+///
+/// The runtime swallows a task's panic. So dropping this handle panics if a connection's task has.
 #[derive(Clone)]
 pub struct TcpServer {
     /// Where it listens.
     pub address: SocketAddr,
     stop: CancellationToken,
     tasks: TaskTracker,
+    panics: PanicCheck,
+}
+
+#[derive(Clone, Default)]
+struct PanicCheck {
+    has_panicked: Arc<AtomicBool>,
+}
+
+impl Drop for PanicCheck {
+    fn drop(&mut self) {
+        // A second panic would abort the process.
+        assert!(std::thread::panicking() || !self.has_panicked.load(Ordering::SeqCst), "a server's task has panicked");
+    }
+}
+
+struct SetOnPanic(Arc<AtomicBool>);
+
+impl Drop for SetOnPanic {
+    fn drop(&mut self) {
+        self.0.fetch_or(std::thread::panicking(), Ordering::SeqCst);
+    }
 }
 
 impl TcpServer {
@@ -45,11 +70,22 @@ impl TcpServer {
     {
         let listener = TcpListener::bind(address).await.expect("a free port");
         let address = listener.local_addr().expect("an address");
-        let server = TcpServer { address, stop: CancellationToken::new(), tasks: TaskTracker::new() };
+        let server = TcpServer {
+            address,
+            stop: CancellationToken::new(),
+            tasks: TaskTracker::new(),
+            panics: PanicCheck::default(),
+        };
         let TcpServer { stop, tasks, .. } = server.clone();
+        let has_panicked = server.panics.has_panicked.clone();
         server.tasks.spawn(stop.clone().run_until_cancelled_owned(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                tasks.spawn(stop.clone().run_until_cancelled_owned(serve(stream)));
+                let on_panic = SetOnPanic(has_panicked.clone());
+                let connection = serve(stream);
+                tasks.spawn(stop.clone().run_until_cancelled_owned(async move {
+                    let _on_panic = on_panic;
+                    connection.await
+                }));
             }
         }));
         server
@@ -63,7 +99,8 @@ impl TcpServer {
     }
 }
 
-/// Starts a [`TcpServer`] on a free port, for an app that needs control over every byte.
+/// Starts a [`TcpServer`] on a free port, for an app that needs control over every byte. A panic in `serve` only closes
+/// its connection.
 pub async fn listen<F>(serve: impl Fn(TcpStream) -> F + Send + 'static) -> SocketAddr
 where
     F: Future<Output = ()> + Send + 'static,
@@ -124,5 +161,19 @@ impl Drop for Background {
     fn drop(&mut self) {
         self.stop.cancel();
         let _ = self.thread.take().map(JoinHandle::join);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::io::AsyncReadExt;
+
+    #[tokio::test]
+    #[should_panic = "a server's task has panicked"]
+    async fn a_failed_assertion_in_a_server_fails_its_test() {
+        let server = TcpServer::start(ANY_PORT, async |_stream| panic!("on purpose")).await;
+        let mut client = TcpStream::connect(server.address).await.unwrap();
+        assert_eq!(client.read(&mut [0]).await.unwrap(), 0);
     }
 }

@@ -7,6 +7,8 @@ use std::time::Duration;
 use tests::support::websocket::{BINARY, CLOSE, PING, PONG, SWITCH_TO_RAW, Socket, TEXT};
 use tests::support::*;
 use tokio::io::AsyncWriteExt;
+use tokio::net::TcpStream;
+use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 
 const SOCKETS: usize = 1_000;
@@ -16,31 +18,32 @@ const AT_ONCE: usize = 50;
 /// `/ws` echoes frames; `/raw` and `/first` speak no frames, see below; all
 /// else answers at once.
 async fn app() -> SocketAddr {
-    listen(|mut stream| async move {
-        loop {
-            let head = read_head(&mut stream).await;
-            let path = head.split(' ').nth(1).unwrap_or_default().to_owned();
-            match path.as_str() {
-                "" => return,
-                "/ws" => return websocket::serve_echo(stream, &head).await,
-                "/raw" => return websocket::serve_raw(stream).await,
-                // Ends first, and tells on the other connection what came later.
-                "/first" => {
-                    stream.write_all(SWITCH_TO_RAW).await.unwrap();
-                    stream.write_all(b"that is all").await.unwrap();
-                    stream.shutdown().await.unwrap();
-                    assert_eq!(read_to_end(&mut stream).await, ("and this".to_owned(), true));
+    listen(|stream| serve(stream, mpsc::channel(1).0)).await
+}
+
+async fn serve(mut stream: TcpStream, after_end: mpsc::Sender<(String, bool)>) {
+    loop {
+        let head = read_head(&mut stream).await;
+        let path = head.split(' ').nth(1).unwrap_or_default().to_owned();
+        match path.as_str() {
+            "" => return,
+            "/ws" => return websocket::serve_echo(stream, &head).await,
+            "/raw" => return websocket::serve_raw(stream).await,
+            // Ends first, and tells the test what came later.
+            "/first" => {
+                stream.write_all(SWITCH_TO_RAW).await.unwrap();
+                stream.write_all(b"that is all").await.unwrap();
+                stream.shutdown().await.unwrap();
+                after_end.send(read_to_end(&mut stream).await).await.unwrap();
+                return;
+            }
+            _ => {
+                if stream.write_all(OK).await.is_err() {
                     return;
-                }
-                _ => {
-                    if stream.write_all(OK).await.is_err() {
-                        return;
-                    }
                 }
             }
         }
-    })
-    .await
+    }
 }
 
 fn raw(path: &str) -> String {
@@ -123,7 +126,9 @@ async fn pings_pass_both_ways() {
 
 #[tokio::test]
 async fn a_half_closed_tunnel_goes_on_the_other_way() {
-    let program = SidecarProcess::start(app().await, &[("CONTAINER_CONCURRENCY", "1")]);
+    let (after_end, mut read_by_app) = mpsc::channel(1);
+    let app = listen(move |stream| serve(stream, after_end.clone())).await;
+    let program = SidecarProcess::start(app, &[("CONTAINER_CONCURRENCY", "1")]);
     let mut client = send(program.main, &raw("/raw")).await;
     assert!(read_until(&mut client, "\r\n\r\n").await.starts_with("HTTP/1.1 101"));
     client.write_all(b"hello").await.unwrap();
@@ -135,7 +140,7 @@ async fn a_half_closed_tunnel_goes_on_the_other_way() {
     assert!(ended && said.ends_with("that is all"), "{said}");
     client.write_all(b"and this").await.unwrap();
     client.shutdown().await.unwrap();
-    // It is, once the app has seen the rest; else it would panic and hold it.
+    assert_eq!(timeout(TIMEOUT, read_by_app.recv()).await.unwrap(), Some(("and this".to_owned(), true)));
     let mut next = send(program.main, GET).await;
     assert_ok(&mut next).await;
 }

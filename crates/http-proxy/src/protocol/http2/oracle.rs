@@ -16,7 +16,7 @@ use std::pin::Pin;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::oneshot;
-use tokio::task::JoinSet;
+use tokio::task::{JoinHandle, JoinSet};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -97,10 +97,10 @@ async fn send_theirs(mut stream: h2::SendStream<Bytes>, message: &Message) -> Op
 }
 
 /// Our server, which echoes each request's headers and body.
-async fn ours() -> (TcpStream, oneshot::Sender<()>) {
+async fn ours() -> (TcpStream, oneshot::Sender<()>, JoinHandle<()>) {
     let (client, socket) = pair().await;
     let (stop, stopped) = oneshot::channel::<()>();
-    tokio::spawn(async move {
+    let serving = tokio::spawn(async move {
         let caller = Downstream::anybody();
         let begin = |head: RequestHead, body: Incoming| {
             let response = async move {
@@ -121,14 +121,14 @@ async fn ours() -> (TcpStream, oneshot::Sender<()>) {
         serve(Upgraded::new(Socket::Plain(socket), Bytes::new()), &caller, limits, drain, begin).await.unwrap();
         assert!(!caller.is_busy());
     });
-    (client, stop)
+    (client, stop, serving)
 }
 
 #[tokio::test]
 async fn an_h2_client_gets_its_request_echoed() {
     let mut draw = fastrand::Rng::with_seed(21);
     for table in [4096, 0, 100] {
-        let (socket, stop) = ours().await;
+        let (socket, stop, serving) = ours().await;
         let mut builder = h2::client::Builder::new();
         builder.header_table_size(table).initial_window_size(*draw.choice(&[1000, 65_535, 1 << 20]).unwrap());
         let (sender, connection) = builder.handshake::<_, Bytes>(socket).await.unwrap();
@@ -172,6 +172,7 @@ async fn an_h2_client_gets_its_request_echoed() {
         stop.send(()).unwrap();
         drop(sender);
         tokio::time::timeout(PATIENCE, ended).await.expect("it ends").unwrap().unwrap();
+        tokio::time::timeout(PATIENCE, serving).await.expect("the server ends").unwrap();
     }
 }
 

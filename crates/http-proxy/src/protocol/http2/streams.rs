@@ -320,6 +320,7 @@ mod tests {
     use std::sync::atomic::AtomicUsize;
     use tokio::net::{TcpListener, TcpStream};
     use tokio::sync::Notify;
+    use tokio::task::JoinHandle;
 
     #[derive(Default)]
     struct Woken(AtomicUsize);
@@ -355,7 +356,7 @@ mod tests {
     }
 
     /// A server whose handlers wait for `go`, and count themselves meanwhile.
-    async fn server(go: Arc<Notify>, inside: Arc<AtomicUsize>) -> TcpStream {
+    async fn server(go: Arc<Notify>, inside: Arc<AtomicUsize>) -> (TcpStream, JoinHandle<()>) {
         struct Inside(Arc<AtomicUsize>);
         impl Drop for Inside {
             fn drop(&mut self) {
@@ -365,7 +366,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let socket = Upgraded::new(Socket::Plain(listener.accept().await.unwrap().0), Bytes::new());
-        tokio::spawn(async move {
+        let serving = tokio::spawn(async move {
             let caller = Downstream::anybody();
             let begin = |head: RequestHead, _: Incoming| {
                 inside.fetch_add(1, Ordering::SeqCst);
@@ -385,14 +386,15 @@ mod tests {
             let _ = serve(socket, &caller, limits, std::future::pending(), begin).await;
             assert!(!caller.is_busy());
         });
-        client
+        (client, serving)
     }
 
     #[tokio::test]
     async fn each_stream_responds_when_its_handler_is_ready_and_is_dropped_on_reset() {
         let go = Arc::<Notify>::default();
         let inside = Arc::<AtomicUsize>::default();
-        let (sender, connection) = h2::client::handshake(server(go.clone(), inside.clone()).await).await.unwrap();
+        let (client, serving) = server(go.clone(), inside.clone()).await;
+        let (sender, connection) = h2::client::handshake(client).await.unwrap();
         tokio::spawn(connection);
         let is_inside = async |count: usize| {
             while inside.load(Ordering::SeqCst) != count {
@@ -426,5 +428,7 @@ mod tests {
             }
             is_inside(0).await;
         }
+        drop(sender);
+        serving.await.unwrap();
     }
 }
