@@ -7,14 +7,14 @@ const GOOD: [(&str, &str); 4] = [
     ("ZEROSCALE_PLATFORM", "file:/world.yaml"),
 ];
 
-fn with(lines: &[(&str, &str)], without: &[&str]) -> Result<Settings, Vec<String>> {
+fn with(lines: &[(&str, &str)], without: &[&str]) -> Result<ProgramSettings, Vec<String>> {
     let kept = GOOD.iter().filter(|(name, _)| !without.contains(name));
     let mut env = Env::new(kept.chain(lines).map(|(name, value)| (name.into(), value.into())));
-    let settings = read(&mut env, "search knative-serving.svc.prod svc.prod prod");
+    let settings = read_settings(&mut env, "search knative-serving.svc.prod svc.prod prod");
     env.finish(settings).map_err(|faults| faults.lines().to_vec())
 }
 
-fn settings(lines: &[(&str, &str)]) -> Settings {
+fn settings(lines: &[(&str, &str)]) -> ProgramSettings {
     with(lines, &[]).unwrap_or_else(|faults| panic!("{faults:?}"))
 }
 

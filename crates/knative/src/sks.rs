@@ -1,6 +1,8 @@
 //! ServerlessServices, which route a revision's traffic through activators or directly to its pods.
 
-pub use crate::released::sks::*;
+pub use crate::released::sks::{
+    Fault, Outcome, Seen, ServicePort, ServiceSpec, TargetPort, Write, ready_addresses, reconcile, subsets_json,
+};
 
 use super::conditions::Conditions;
 use super::object::{Child, Meta, ObjectRef, POD_AUTOSCALER, SERVERLESS_SERVICE, conditions_json};

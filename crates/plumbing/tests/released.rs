@@ -1,4 +1,5 @@
-//! Programs that implement the released `Service` and `Handler` traits are still served.
+//! Programs that implement the released `Service` and `Handler` traits are still served, and the released gRPC
+//! client still calls.
 
 use http::{Request, Response};
 use http_proxy::body::Body;
@@ -119,6 +120,38 @@ async fn a_released_service_holds_and_forwards_fast_requests() {
         upstream.write_all(format!("HTTP/1.1 {response}\r\n\r\n").as_bytes()).await.unwrap();
         assert_eq!(read_until(&mut client, "\r\n\r\n").await[9..12], response[..3]);
     }
+}
+
+#[tokio::test]
+async fn a_released_grpc_stream_exchanges_messages_until_its_status() {
+    use plumbing::protocol::grpc::CallError;
+    use plumbing::protocol::grpc::stream::{Event, Opening, Stream};
+
+    let (client, server) = tokio::io::duplex(4096);
+    tokio::spawn(async move {
+        let mut connection = h2::server::handshake(server).await.unwrap();
+        while let Some(Ok((request, respond))) = connection.accept().await {
+            tokio::spawn(echo_then_abort(request.into_body(), respond));
+        }
+    });
+    let opening = Opening { authority: "a", path: "/a.B/C", user_agent: "test", message_max: 16 };
+    let mut stream = Stream::open(client, opening).await.unwrap();
+    assert_eq!(stream.next().await, Ok(Event::Accepted));
+    stream.send(b"hello").unwrap();
+    assert_eq!(stream.next().await, Ok(Event::Message("hello".into())));
+    assert!(stream.ping());
+    assert_eq!(stream.next().await, Ok(Event::Pong));
+    stream.finish();
+    assert_eq!(stream.next().await, Err(CallError::Status { code: 10, message: String::new() }));
+}
+
+async fn echo_then_abort(mut request: h2::RecvStream, mut respond: h2::server::SendResponse<bytes::Bytes>) {
+    let mut response = respond.send_response(Response::new(()), false).unwrap();
+    while let Some(Ok(data)) = request.data().await {
+        response.send_data(data, false).unwrap();
+    }
+    let aborted = [("grpc-status".parse().unwrap(), "10".parse().unwrap())];
+    response.send_trailers(aborted.into_iter().collect()).unwrap();
 }
 
 async fn read_until(socket: &mut TcpStream, end: &str) -> String {

@@ -1,10 +1,11 @@
 //! Maps each vector file to its checker.
 
+use super::released::serverless_service;
 use super::row::Verdict;
 use super::{
     Options, Tally, breaker, capacity, cases, cluster_sim, collection, config, decider_init, delay_window, forwarder,
-    hash, hpa, http, lb, metric_status, pipeline, probe, reconcile, reporter, scale, scale_to_zero, serverless_service,
-    sks, stat_server, stat_wire, weighted_coeff, windows,
+    hash, hpa, http, lb, metric_status, pipeline, probe, reconcile, reporter, scale, scale_to_zero, sks, stat_server,
+    stat_wire, weighted_coeff, windows,
 };
 use model::compat::Compat;
 use serde_json::Value;

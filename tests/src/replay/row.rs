@@ -1,6 +1,7 @@
 //! Reading rows, and comparing outcomes with what they record.
 
 use model::moment::Moment;
+use model::world::Path;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::fmt::Debug;
@@ -111,4 +112,13 @@ pub fn located(place: impl FnOnce() -> String, verdict: Verdict) -> Verdict {
         Miss::Differs(why) => Miss::Differs(format!("{}: {why}", place())),
         Miss::NotJudged => Miss::NotJudged,
     })
+}
+
+/// A path by the word of the spec.
+pub(super) fn path(mode: &Value) -> Verdict<Path> {
+    match mode.as_str() {
+        Some("Proxy") => Ok(Path::Activator),
+        Some("Serve") => Ok(Path::Direct),
+        _ => differs("malformed row: unknown mode"),
+    }
 }

@@ -2,8 +2,7 @@
 
 use super::config::{config, texts, wish};
 use super::reconcile::condition;
-use super::row::{Verdict, at, int, part, same};
-use super::serverless_service::path;
+use super::row::{Verdict, at, int, part, path, same};
 use knative::annotations::resolve;
 use model::compat::Compat;
 use policy::scaling::active::Activity;

@@ -15,22 +15,22 @@ const LONG_BYTES: usize = 1 << 20;
 
 type Authority = CertifiedIssuer<'static, KeyPair>;
 
-fn authority() -> Authority {
+pub(crate) fn authority() -> Authority {
     let mut params = CertificateParams::default();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap()
 }
 
 /// A sidecar with a certificate for a namespace.
-struct Pod {
-    address: SocketAddr,
+pub(crate) struct Pod {
+    pub(crate) address: SocketAddr,
     /// The connections to it that have ended.
     closed: watch::Receiver<usize>,
     _running: (SidecarProcess, TempDir),
 }
 
 impl Pod {
-    async fn start(authority: &Authority, namespace: &str) -> Pod {
+    pub(crate) async fn start(authority: &Authority, namespace: &str) -> Pod {
         let (key, folder) = (KeyPair::generate().unwrap(), TempDir::new().unwrap());
         let names = CertificateParams::new(["data-plane.knative.dev".to_owned(), format!("kn-user-{namespace}")]);
         let certificate = names.unwrap().signed_by(&key, authority).unwrap();
@@ -67,7 +67,7 @@ async fn start(roots: &Roots, pod: &Pod) -> TestActivator {
     activator
 }
 
-fn trusting(authority: &Authority) -> Roots {
+pub(crate) fn trusting(authority: &Authority) -> Roots {
     let roots = Roots::default();
     roots.replace([authority.pem().as_bytes()]).unwrap();
     roots

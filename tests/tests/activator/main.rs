@@ -11,6 +11,7 @@ mod internal_tls;
 mod limits;
 mod pods;
 mod program;
+mod released;
 mod requests;
 mod smuggling;
 mod stats_websocket;

@@ -238,35 +238,6 @@ fn what_is_made_is_what_was_made_there() {
 }
 
 #[test]
-fn services_and_endpoints_are_those_that_were_there() {
-    for step in &our_steps() {
-        let sks = step.sks();
-        let private = step.object("Service", &sks.status.private_service_name);
-        let selector = serde_json::from_value(private["spec"]["selector"].clone()).unwrap();
-        let seen = sks::Seen {
-            sks: &sks,
-            selector: &selector,
-            private_service: None,
-            public_service: None,
-            private_endpoints: Some(&[]),
-            public_endpoints: None,
-            activator_endpoints: Some(&[]),
-        };
-        let outcome = sks::reconcile(&seen, NOW);
-        assert_eq!(outcome.writes.len(), 3, "{}", step.name);
-        for write in &outcome.writes {
-            let made = comparable(write.body(&sks));
-            let name = made["metadata"]["name"].as_str().unwrap();
-            let there = step.object(made["kind"].as_str().unwrap(), name);
-            assert_eq!(made["metadata"], comparable(there.clone())["metadata"], "{}: {name}", step.name);
-            for key in ["ports", "selector"] {
-                assert_eq!(made["spec"].get(key), there["spec"].get(key), "{}: {name}: {key}", step.name);
-            }
-        }
-    }
-}
-
-#[test]
 fn a_bucket_is_announced_as_it_was_there() {
     let (namespace, name) = ("knative-serving", "autoscaler-bucket-00-of-01");
     let service = bucket::service(name, namespace);
@@ -288,4 +259,37 @@ fn a_bucket_is_announced_as_it_was_there() {
         announced += 1;
     }
     assert_eq!(announced, 2);
+}
+
+mod released {
+    use super::*;
+
+    #[test]
+    fn services_and_endpoints_are_those_that_were_there() {
+        for step in &our_steps() {
+            let sks = step.sks();
+            let private = step.object("Service", &sks.status.private_service_name);
+            let selector = serde_json::from_value(private["spec"]["selector"].clone()).unwrap();
+            let seen = sks::Seen {
+                sks: &sks,
+                selector: &selector,
+                private_service: None,
+                public_service: None,
+                private_endpoints: Some(&[]),
+                public_endpoints: None,
+                activator_endpoints: Some(&[]),
+            };
+            let outcome = sks::reconcile(&seen, NOW);
+            assert_eq!(outcome.writes.len(), 3, "{}", step.name);
+            for write in &outcome.writes {
+                let made = comparable(write.body(&sks));
+                let name = made["metadata"]["name"].as_str().unwrap();
+                let there = step.object(made["kind"].as_str().unwrap(), name);
+                assert_eq!(made["metadata"], comparable(there.clone())["metadata"], "{}: {name}", step.name);
+                for key in ["ports", "selector"] {
+                    assert_eq!(made["spec"].get(key), there["spec"].get(key), "{}: {name}: {key}", step.name);
+                }
+            }
+        }
+    }
 }

@@ -5,6 +5,8 @@ pub mod convert;
 pub mod evaluate;
 pub mod forecast;
 pub mod overload;
+#[cfg(test)]
+mod tests;
 pub(crate) mod types;
 
 pub use crate::admission::{admit, eject, list, pick, wake};

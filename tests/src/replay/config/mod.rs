@@ -2,10 +2,10 @@
 //! revision's settings come to, and the HorizontalPodAutoscaler made of them.
 
 mod admission;
-mod hpa;
 mod map;
 mod resolve;
 
+use super::released::hpa;
 use super::row::{Verdict, differs, part};
 use knative::annotations::{Reachability, Wish};
 use knative::config::{AutoscalerConfig, Data};

@@ -3,9 +3,8 @@
 
 use super::super::conditions::same_conditions;
 use super::super::config::{config, texts};
-use super::super::row::{Verdict, at, differs, int, list, located, part, same};
+use super::super::row::{Verdict, at, differs, int, list, located, part, path, same};
 use super::super::scale_to_zero::target;
-use super::super::serverless_service::path;
 use knative::annotations::{Annotations, Reachability};
 use knative::conditions::{Condition, Conditions, READY, Truth};
 use knative::config::AutoscalerConfig;

@@ -1,7 +1,7 @@
 //! The HorizontalPodAutoscaler of a revision that Kubernetes scales.
 
-use super::super::row::{Verdict, part, same};
-use super::{config, texts, wish};
+use crate::replay::config::{config, texts, wish};
+use crate::replay::row::{Verdict, part, same};
 use knative::annotations::resolve;
 use knative::hpa::{Goal, HpaSpec};
 use knative::object::ObjectRef;
@@ -9,7 +9,7 @@ use model::compat::Compat;
 use serde_json::{Value, json};
 use std::time::Duration;
 
-pub(super) fn judge(row: &Value, mode: Compat) -> Verdict {
+pub(crate) fn judge(row: &Value, mode: Compat) -> Verdict {
     let annotations = texts(&row["annotations"])?;
     let wish = wish(&annotations, &Value::Null, &row["reachability"])?;
     let bounds = resolve(&wish, &config(&row["config"], mode)?, Duration::MAX, mode).bounds;

@@ -1,13 +1,12 @@
 //! `autoscaler/sks`: the reconcile of a ServerlessService.
 
-use super::conditions::same_conditions;
-use super::row::{Verdict, at, differs, list, located, part, parts, same};
+use crate::replay::conditions::same_conditions;
+use crate::replay::row::{Verdict, at, list, located, part, parts, path, same};
 use knative::object::{Existing, Meta, ObjectRef};
 use knative::sks::{
     Fault, Outcome, Protocol, Seen, ServerlessService, ServiceSpec, SksSpec, SksStatus, Write, reconcile,
 };
 use model::compat::Compat;
-use model::world::Path;
 use policy::discovery::endpoints::{Port, Subset};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -16,7 +15,7 @@ use std::sync::Arc;
 /// What the public endpoints of all rows say before.
 const STALE: &str = "10.9.9.9";
 
-pub(super) fn judge(row: &Value, _mode: Compat) -> Verdict {
+pub(crate) fn judge(row: &Value, _mode: Compat) -> Verdict {
     let sks = ServerlessService {
         meta: Meta { name: "rev".into(), namespace: "ns".into(), generation: 1, ..Meta::default() },
         spec: spec(row)?,
@@ -56,15 +55,6 @@ fn spec(row: &Value) -> Verdict<SksSpec> {
         target: ObjectRef::default(),
         protocol: Protocol::parse(row["protocol"].as_str().unwrap_or_default()),
     })
-}
-
-/// A path by the word of the spec.
-pub(super) fn path(mode: &Value) -> Verdict<Path> {
-    match mode.as_str() {
-        Some("Proxy") => Ok(Path::Activator),
-        Some("Serve") => Ok(Path::Direct),
-        _ => differs("malformed row: unknown mode"),
-    }
 }
 
 /// Kubernetes lists no ports where there are no addresses.
