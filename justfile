@@ -26,6 +26,10 @@ cluster *arguments:
 ci *arguments:
     bash .ci/run "$@"
 
+# Build the rustdoc of the crates that the programs use, with hidden and private items
+doc:
+    tests/rustdoc
+
 # Check the dependencies against published advisories
 advisories:
     .ci/advisories
