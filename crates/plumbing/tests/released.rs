@@ -99,7 +99,7 @@ impl Service for Forwarder {
             };
             Some(Answered::Whole(Box::new(Response::builder().status(status).body(Body::empty()).unwrap())))
         };
-        Some(Answered::Held(Box::pin(async move { Box::pin(answering) as _ })))
+        Some(Answered::Held(Box::pin(std::future::ready(Box::pin(answering) as _))))
     }
 }
 
