@@ -51,6 +51,7 @@ pub mod websocket {
         pub use http_proxy::protocol::websocket::accept::{accept, accept_of};
     }
 
+    #[cfg(feature = "websocket-client")]
     pub mod client {
         pub use http_proxy::protocol::websocket::client::{Client, Event};
     }
