@@ -2,8 +2,13 @@
 
 use super::request::{End, Outcome, RequestTelemetry};
 use super::{Component, Config, Identity, Observer, RequestFacts, Setup, Unmet, metrics};
-use http::{HeaderMap, Method, Request, request};
+use http::{Method, Request, request};
+use http_proxy::message::fields::Fields;
+use http_proxy::message::name::Name;
+use http_proxy::message::request::RequestHead;
 use model::compat::Compat;
+
+mod released;
 
 const PARENT: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
 
@@ -51,7 +56,7 @@ fn statuses(observer: &Observer) -> (Vec<String>, Vec<String>) {
 fn seen(compat: Compat, end: Option<Outcome>) -> (String, String) {
     let observer = counting(compat);
     let mut telemetry = begin(&observer, &parts(&[]));
-    telemetry.at_app(&mut HeaderMap::new(), runtime::clock::now());
+    telemetry.begin_app_call(&mut Fields::default(), runtime::clock::now());
     match end {
         Some(outcome) => telemetry.finish(outcome),
         None => drop(telemetry),
@@ -95,21 +100,23 @@ fn probes_and_disabled_observers_record_nothing() {
 #[test]
 fn trace_headers_pass_untouched_when_traces_are_off() {
     let observer = counting(Compat::Better);
-    let mut parts = parts(&[("traceparent", PARENT)]);
+    let parts = parts(&[("traceparent", PARENT)]);
     let mut telemetry = begin(&observer, &parts);
-    telemetry.at_app(&mut parts.headers, runtime::clock::now());
-    assert_eq!(parts.headers["traceparent"], PARENT);
+    let mut head = RequestHead::from(&parts);
+    telemetry.begin_app_call(&mut head, runtime::clock::now());
+    assert_eq!(head.get(Name::Traceparent), Some(PARENT.as_bytes()));
     telemetry.finish(outcome(200, End::Whole));
 }
 
 /// The `traceparent` that the app sees.
 fn passed_on(rate: &str, parent: &[(&str, &str)]) -> String {
     let text = format!(r#"{{"tracing":{{"protocol":"http/protobuf","samplingRate":{rate}}}}}"#);
-    let mut parts = parts(parent);
+    let parts = parts(parent);
     let mut telemetry = begin(&start(&text, Compat::Better).0, &parts);
-    telemetry.at_app(&mut parts.headers, runtime::clock::now());
+    let mut head = RequestHead::from(&parts);
+    telemetry.begin_app_call(&mut head, runtime::clock::now());
     telemetry.finish(outcome(200, End::Whole));
-    parts.headers["traceparent"].to_str().unwrap().to_owned()
+    String::from_utf8(head.get(Name::Traceparent).unwrap().to_vec()).unwrap()
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use crate::internal_tls;
 use activator::{Activator, Cluster, Config, IngressSettings, Links, Sockets};
 use http_proxy::message::trust::{Ranges, Trust};
+use http_proxy::released::head::Head;
 use http_proxy::server::worker::{Worker, Workers};
 use policy::revision::RevisionSpec;
 use policy::world::{Frontend, Frontends, Holding, Network, Path, Pod, PodPhase, RevisionView, Routes, Snapshot};
@@ -94,6 +95,15 @@ async fn requests_wait_for_a_ready_pod_within_the_configured_limit() {
 
     program.publish(app.address, PodPhase::Ready).await;
     assert_ok(&mut held).await;
+}
+
+#[tokio::test]
+async fn a_head_leads_to_its_revision() {
+    let head = Head::read(&http::Request::get("http://shop/").body(()).unwrap().into_parts().0);
+    let mut program = Program::start(config(), |_| {}).await;
+    assert_eq!(program.activator.revision_of(&head), None);
+    program.publish(closed_address(), PodPhase::Starting).await;
+    assert_eq!(program.activator.revision_of(&head), Some(fixtures::id("rev")));
 }
 
 #[tokio::test]

@@ -4,6 +4,7 @@ use super::convert::{Converter, frontends};
 use crate::collect::{Collection, Silence};
 use crate::decider::Status;
 use crate::evaluate::{ScaleInputs, ScalerState, evaluate, evaluate_with_signals};
+use crate::hpa::{MetricError, NO_PODS, NO_SAMPLES, Reason};
 use crate::overload::Overload;
 use crate::reporters::Reporters;
 use crate::revision::{RevisionId, RevisionSpec};
@@ -109,4 +110,11 @@ fn a_starting_pod_goes_first() {
     let mut reporters = Reporters::default();
     reporters.follow(&[], &pods, START);
     assert_eq!(reporters.go_first(&pods, 1, START), ["b".into()]);
+}
+
+#[test]
+fn only_an_error_about_pods_or_samples_lacks_samples() {
+    let error = |message: &str| MetricError { reason: Reason::FailedGetScale, message: message.to_owned() };
+    assert!(error(NO_PODS).lacks_samples() && error(NO_SAMPLES).lacks_samples());
+    assert!(!error("the source is unreachable").lacks_samples());
 }
