@@ -105,10 +105,7 @@ pub(crate) fn read() -> Result<Startup, ConfigErrors> {
     settings.config.ingress = IngressSettings::read(&mut env);
     settings.config.client_timeouts = ClientTimeouts::read(&mut env);
     let warnings = env.warnings(HELP);
-    if env.has_faults() {
-        // A misspelled name may be why a setting is missing, and the log never starts.
-        warnings.iter().for_each(|warning| env.fault(warning));
-    }
+    env.explain_faults(&warnings);
     env.finish(Startup { settings, memory_limit, mode, warnings })
 }
 

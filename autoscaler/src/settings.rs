@@ -13,7 +13,7 @@ use autoscaler::stats::grpc::Limits;
 use autoscaler::{AFTER_ANSWERS, Config};
 use runtime::config::env::Env;
 use runtime::config::errors::ConfigErrors;
-use runtime::config::flags::{BIND, LISTEN, METRICS_LISTEN};
+use runtime::config::flags::{BIND, LISTEN, ListenIp, METRICS_LISTEN, read_listen};
 use runtime::telemetry::Format;
 use std::ffi::OsString;
 use std::net::SocketAddr;
@@ -115,10 +115,7 @@ pub(crate) fn read(
                 env.fault(error);
             }
             let settings = read_settings(&mut env);
-            if env.has_faults() {
-                // A misspelled name may be why a setting is missing, and the log never starts.
-                settings.warnings.iter().for_each(|warning| env.fault(warning));
-            }
+            env.explain_faults(&settings.warnings);
             env.finish(Action::Run(Box::new(settings))).map_err(flags::add_flag_names)
         }
     }
@@ -172,10 +169,8 @@ fn read_settings(env: &mut Env) -> Settings {
 /// Reads `--bind`, and `--listen`, whose IP address is its default.
 fn read_bind(env: &mut Env) -> Bind {
     let ip = BIND.read(env).and_then(|ip| ip.parse().ok());
-    let Some(mut address) = LISTEN.read_address(env) else { return Bind(ip) };
-    // A flag overrides a variable.
-    let is_overridden = env.is_from_flag(BIND.variable) && !env.is_from_flag(LISTEN.variable);
-    if is_overridden || !env.text(LISTEN.variable).contains(':') {
+    let Some((mut address, rank)) = read_listen(env) else { return Bind(ip) };
+    if matches!(rank, ListenIp::Absent | ListenIp::BelowBind) {
         address.set_ip(ip.unwrap_or(address.ip()));
     }
     if env.is_from_flag(STATS) && env.is_from_flag(LISTEN.variable) {

@@ -61,9 +61,8 @@ pub(crate) fn read() -> Result<Startup, Vec<String>> {
     let mut options = Options::read(&mut env);
     options.standalone = is_standalone;
     let warnings = env.warnings(HELP);
-    if is_standalone && env.has_faults() {
-        // A misspelled name may be why a setting is missing, and the log never starts.
-        warnings.iter().for_each(|warning| env.fault(warning));
+    if is_standalone {
+        env.explain_faults(&warnings);
     }
     match env.finish(Startup { settings, options, warnings }) {
         Ok(startup) => Ok(startup),

@@ -22,7 +22,7 @@ use observe::{Component, Identity};
 use policy::discovery::mesh::MeshMode;
 use policy::discovery::probing;
 use runtime::config::env::Env;
-use runtime::config::flags::METRICS_LISTEN;
+use runtime::config::flags::{AUTOSCALER, METRICS_LISTEN};
 use runtime::telemetry::Format;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -365,7 +365,8 @@ fn parse_autoscaler(text: &str, compat: Compat) -> Result<Autoscaler, String> {
     }
     // A bare port means what it does in `--autoscaler`, and to the sidecar.
     if let Ok(port @ 1..) = text.parse::<u16>() {
-        return Ok(Autoscaler::Stream(format!("127.0.0.1:{port}")));
+        let url = (AUTOSCALER.parse)(&port.to_string())?;
+        return parse_autoscaler(&url, compat);
     }
     let address = text.strip_prefix("ws://").unwrap_or(text);
     Ok(Autoscaler::Websocket(websocket::Settings { autoscaler: parse_host_and_port(address)?, compat }))

@@ -118,6 +118,15 @@ impl Env {
         warnings.iter().map(|line| line.replace(char::is_control, " ")).collect()
     }
 
+    /// Adds `warnings` to the faults, if there are any faults. A misspelled name may be why a setting is missing, and
+    /// after a fault the log never starts.
+    #[doc(hidden)]
+    pub fn explain_faults(&mut self, warnings: &[String]) {
+        if self.has_faults() {
+            warnings.iter().for_each(|warning| self.fault(warning));
+        }
+    }
+
     fn record(&self) -> MutexGuard<'_, Record> {
         self.record.lock().unwrap_or_else(PoisonError::into_inner)
     }

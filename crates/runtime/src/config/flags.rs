@@ -65,21 +65,51 @@ impl Flag {
     }
 }
 
+/// How the IP address in [`LISTEN`] ranks against [`BIND`]. A flag ranks above a variable.
+#[doc(hidden)]
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum ListenIp {
+    /// [`LISTEN`] is a bare port.
+    Absent,
+    BelowBind,
+    NeitherIsFlag,
+    BothAreFlags,
+    AboveBind,
+}
+
+/// Reads [`LISTEN`]. A bare port is on loopback.
+#[doc(hidden)]
+pub fn read_listen(env: &mut Env) -> Option<(SocketAddr, ListenIp)> {
+    let address = LISTEN.read_address(env)?;
+    if !env.text(LISTEN.variable).contains(':') {
+        return Some((address, ListenIp::Absent));
+    }
+    let rank = match (env.is_from_flag(LISTEN.variable), env.is_from_flag(BIND.variable)) {
+        (false, true) => ListenIp::BelowBind,
+        (false, false) => ListenIp::NeitherIsFlag,
+        (true, true) => ListenIp::BothAreFlags,
+        (true, false) => ListenIp::AboveBind,
+    };
+    Some((address, rank))
+}
+
 /// Passes [`LISTEN`] on to the variable of a proxy's main port, and to [`BIND`].
 pub fn pass_on_listen(env: &mut Env, port_variable: &str) {
-    let Some(text) = LISTEN.read(env) else { return };
-    let Ok(address) = parse_address(&text, Ipv4Addr::LOCALHOST.into()) else { return };
+    let Some((address, rank)) = read_listen(env) else { return };
     LISTEN.pass_on(env, port_variable, address.port().to_string());
-    if text.contains(':') {
-        let ip = address.ip().to_string();
-        let is_contradicted = env.raw(BIND.variable).is_some_and(|own| !own.is_empty() && own != ip);
-        if is_contradicted && !env.is_from_flag(LISTEN.variable) {
+    if rank == ListenIp::Absent {
+        return;
+    }
+    let ip = address.ip().to_string();
+    let is_contradicted = env.raw(BIND.variable).is_some_and(|own| !own.is_empty() && own != ip);
+    match rank {
+        ListenIp::BelowBind | ListenIp::NeitherIsFlag if is_contradicted => {
             env.warn("the IP address in ZEROSCALE_LISTEN has no effect where --bind or ZEROSCALE_BIND names another");
-        } else if is_contradicted && env.is_from_flag(BIND.variable) {
-            env.fault("--bind: all ports share one IP address, and --listen names another");
-        } else {
-            env.set(BIND.variable, ip);
         }
+        ListenIp::BothAreFlags if is_contradicted => {
+            env.fault("--bind: all ports share one IP address, and --listen names another");
+        }
+        _ => env.set(BIND.variable, ip),
     }
 }
 
