@@ -25,7 +25,7 @@ pub(crate) struct Row {
     /// The pod count before the scale bounds; `None` while it is unknown.
     desired: Option<u32>,
     /// The pod count after the scale bounds.
-    wanted: Option<i32>,
+    bounded_with_needs: Option<i32>,
     /// The ready pods at the last decision.
     ready: Option<u32>,
     excess_burst_capacity: i32,
@@ -45,7 +45,7 @@ impl Row {
             id: id.clone(),
             view: decider.view.clone(),
             desired: u32::try_from(decider.status.desired).ok(),
-            wanted: decider.requested,
+            bounded_with_needs: decider.bounded_with_needs,
             ready: decider.ready_at_last_decision(),
             excess_burst_capacity: decider.status.excess_burst_capacity,
             in_panic: decider.is_in_panic(),
@@ -216,7 +216,11 @@ const KNATIVE_FAMILIES: &[Family<Row>] = &[
         help: "Load that one pod should carry.",
         value: |row| row.if_scaled_on(Metric::Rps, Some(row.view.spec.scale.target)),
     },
-    Family { name: "kn_revision_pods_requested", help: "Pods wanted.", value: |row| row.wanted.map(f64::from) },
+    Family {
+        name: "kn_revision_pods_requested",
+        help: "Pods wanted.",
+        value: |row| row.bounded_with_needs.map(f64::from),
+    },
     Family {
         name: "kn_revision_pods_count",
         help: "Ready pods.",
@@ -248,7 +252,7 @@ const REVISION_FAMILIES: &[Family<Row>] = &[
     Family {
         name: "zeroscale_autoscaler_wanted_pods",
         help: "Desired pods, after bounds and scale-to-zero.",
-        value: |row| row.wanted.map(f64::from),
+        value: |row| row.bounded_with_needs.map(f64::from),
     },
     Family {
         name: "zeroscale_autoscaler_ready_pods",

@@ -158,7 +158,7 @@ fn decision_status(record: &Record, spec: &ServiceSpec, now: Moment) -> Decision
         since_seconds: now.since(record.at).as_secs_f64(),
         last_seconds: now.since(record.last).as_secs_f64(),
         times: record.times,
-        wanted: record.ordered,
+        wanted: record.wanted,
         desired: summary.map(|summary| summary.desired),
         ready: summary.map(|summary| summary.ready),
         stable: summary.map(|summary| snap_to_zero(summary.stable)),

@@ -32,7 +32,7 @@ impl Autoscaler {
             mean_load: load / f64::from(ready(view).max(1)),
             through_activator: view.path == Path::Activator && now.since(view.path_since) >= SWITCH_TIME,
             has_other_pods: view.ready_pods().any(|other| *other.name != *pod),
-            is_wanted: decider.requested != Some(0),
+            is_wanted: decider.bounded_with_needs != Some(0),
         })
     }
 }

@@ -136,14 +136,14 @@ pub(crate) struct Decider {
     pub(crate) zero: ZeroState,
     /// The pods that are ordered for the revision's own demand; `None` before the first order.
     /// [`Decider::wanted`] includes the pods for its dependants.
-    pub(crate) ordered: Option<u32>,
+    pub(crate) own_order: Option<u32>,
     /// Whether the revision's own demand lets its last pod doze. A dependant may still keep the pod awake.
     pub(super) would_doze: bool,
     /// What the dependants need of the revision.
     pub(crate) needs: NeedState,
     /// The last known pod count after the scale bounds and the dependants' needs, for metrics. Unlike
     /// [`Decider::wanted`], it can be 0 while the last pod is retained.
-    pub(crate) requested: Option<i32>,
+    pub(crate) bounded_with_needs: Option<i32>,
     pub(crate) path: Path,
     /// The ready pods whose stats are missing. Only the platform acts on them, so no decision depends on this.
     pub(super) silent: SilentPods,
@@ -195,10 +195,10 @@ impl Decider {
                 None => ZeroState::new(now, compat),
             },
             compat,
-            ordered: if is_dozing { Some(1) } else { None },
+            own_order: if is_dozing { Some(1) } else { None },
             would_doze: is_dozing,
             needs: NeedState::default(),
-            requested: None,
+            bounded_with_needs: None,
             path: Path::Activator,
             silent: SilentPods::default(),
             history: History::default(),
@@ -323,12 +323,12 @@ impl Decider {
     /// Returns the pod count of the last order, including the pods that dependants need.
     pub(crate) fn wanted(&self) -> Option<u32> {
         let for_dependants = self.needs.kept;
-        self.ordered.max(for_dependants)
+        self.own_order.max(for_dependants)
     }
 
     /// Returns the state that determines what the revision needs of its dependencies.
     pub(crate) fn state_as_dependant(&self) -> needs::State {
-        needs::state(&self.view, self.ordered, self.would_doze)
+        needs::state(&self.view, self.own_order, self.would_doze)
     }
 
     /// Whether a trigger needs pods while none are desired.

@@ -55,8 +55,8 @@ pub(crate) struct Inquiry {
     status: Status,
     /// The state of scaling to zero.
     zero: ZeroState,
-    /// The pod count of the last order; `None` before the first.
-    ordered: Option<u32>,
+    /// The pods that are ordered for the revision's own demand; `None` before the first order.
+    own_order: Option<u32>,
     schedules: Vec<Schedule>,
     history: History,
     early_reports: EarlyReports,
@@ -80,7 +80,7 @@ impl Inquiry {
             memory: decider.memory.clone(),
             status: decider.status,
             zero: decider.zero,
-            ordered: decider.ordered,
+            own_order: decider.own_order,
             schedules: decider.schedules.clone(),
             history: decider.history.clone(),
             early_reports: decider.early.clone(),
@@ -183,7 +183,7 @@ impl Inquiry {
             load: summary.map(load_of),
             limits,
             desired: summary.map(|summary| summary.desired),
-            wanted: record.ordered,
+            wanted: record.wanted,
             path: path_name(record.path).to_owned(),
             excess_burst_capacity: summary.map(|summary| summary.excess_burst_capacity),
         }
@@ -259,7 +259,7 @@ impl Inquiry {
         // The forecast cannot predict a queue either. But at `max-scale`, a queue cannot change the pod count.
         let max_scale = self.view.spec.bounds.max_scale;
         let has_max_scale = max_scale > 0;
-        let is_at_max = has_max_scale && self.ordered == Some(max_scale.unsigned_abs());
+        let is_at_max = has_max_scale && self.own_order == Some(max_scale.unsigned_abs());
         is_at_max || !has_queue(&self.view.spec, ready(&self.view), &self.collection, now)
     }
 
@@ -274,7 +274,7 @@ impl Inquiry {
             memory: self.memory.clone(),
             status: self.status,
             zero: self.zero,
-            ordered: self.ordered?,
+            own_order: self.own_order?,
             ready: ready(view),
             starting: starting(view),
             pods: !view.pods.is_empty(),

@@ -1,11 +1,12 @@
 //! One evaluation of a revision.
 //!
-//! The pod count passes through three stages:
+//! The pod count passes through four stages, and has one name in each:
 //!
-//! 1. [`policy::scaling::evaluate`] makes a *decision* from the load, and applies the scale bounds and the rules for
-//!    scaling to zero. The result is the *verdict*.
-//! 2. The verdict updates [`Decider::ordered`], the pods for the revision's *own demand*.
-//! 3. A dependant's need may raise that count. The result is [`Decider::wanted`], which the order carries.
+//! 1. `desired`: [`policy::scaling::evaluate`] makes a *decision* from the load.
+//! 2. `bounded`: the *verdict* applies the scale bounds. Its released field is [`ZeroVerdict::want`].
+//! 3. [`Decider::own_order`]: the pods for the revision's *own demand*. It follows the bounded count, but retains the
+//!    last pods until the rules for scaling to zero let them go.
+//! 4. [`Decider::wanted`]: a dependant's need may raise that count. The order carries the result.
 
 use super::load::SCRAPE_VALID_FOR;
 use super::{Decider, Evaluated, path_name, ready, starting};
@@ -78,7 +79,7 @@ impl Decider {
             at: now,
             decision,
             verdict,
-            ordered: wanted,
+            wanted,
             signals: signals.as_ref(),
             kept: kept_for_dependant.as_ref(),
             by_capacity,
@@ -153,7 +154,7 @@ impl Decider {
             return Calculation { evaluation, demand: None, is_floor_from_capacity };
         };
         let (evaluation, demand) =
-            evaluate_with_signals(&view.spec, &inputs, state, signals, self.ordered, &self.needs, now);
+            evaluate_with_signals(&view.spec, &inputs, state, signals, self.own_order, &self.needs, now);
         Calculation { evaluation, demand: Some(demand), is_floor_from_capacity }
     }
 
@@ -161,18 +162,18 @@ impl Decider {
     /// the count, if any.
     fn apply_verdict(&mut self, verdict: &ZeroVerdict, demand: Option<&Demand>) -> Option<KeptReport> {
         if let Some(pods) = verdict.order {
-            self.ordered = Some(pods);
+            self.own_order = Some(pods);
         }
         // `keep` sets the dependants' pod count. If the revision is needed before it has an order or a pod, `keep` also
         // sets its own demand to zero.
         let pods_for_signals = demand.map(|demand| demand.pods);
-        self.needs.keep(&self.view, &mut self.ordered, pods_for_signals);
-        let kept_for_dependant = KeptReport::of(&self.needs, self.ordered);
+        self.needs.keep(&self.view, &mut self.own_order, pods_for_signals);
+        let kept_for_dependant = KeptReport::of(&self.needs, self.own_order);
 
-        let pods_for_metrics = kept_for_dependant.as_ref().map_or(verdict.want, |kept| kept.to);
-        let is_known = pods_for_metrics >= 0;
+        let bounded_with_needs = kept_for_dependant.as_ref().map_or(verdict.want, |kept| kept.to);
+        let is_known = bounded_with_needs >= 0;
         if is_known {
-            self.requested = Some(pods_for_metrics);
+            self.bounded_with_needs = Some(bounded_with_needs);
         }
         self.path = verdict.path;
         self.decisions += 1;
@@ -182,11 +183,11 @@ impl Decider {
     /// Sets [`Decider::would_doze`], and counts a pod that would doze as the revision's own demand.
     fn retain_pod_if_dozing(&mut self, verdict: &ZeroVerdict, now: Moment) {
         // A pod that was idle before its first stats arrived has never been ordered, but may doze all the same.
-        let has_unordered_pod = self.ordered.is_none() && ready(&self.view) > 0;
-        let own_pods = if has_unordered_pod { Some(1) } else { self.ordered };
-        self.would_doze = doze::is_due(&self.view.spec, &self.zero, verdict, own_pods, now);
+        let has_unordered_pod = self.own_order.is_none() && ready(&self.view) > 0;
+        let own_order = if has_unordered_pod { Some(1) } else { self.own_order };
+        self.would_doze = doze::is_due(&self.view.spec, &self.zero, verdict, own_order, now);
         if self.would_doze {
-            self.ordered = own_pods;
+            self.own_order = own_order;
         }
     }
 
@@ -218,11 +219,11 @@ impl Decider {
     }
 
     fn order(&self, wanted: u32, reason: &'static str, dozes: bool, now: Moment) -> Order {
-        let own_pods = self.ordered.unwrap_or(wanted);
+        let own_order = self.own_order.unwrap_or(wanted);
         Order {
             revision: self.id.clone(),
             wanted,
-            for_needs: wanted - own_pods,
+            for_needs: wanted - own_order,
             path: self.path,
             reason,
             go_first: self.pods_to_remove_first(wanted, now),
@@ -260,7 +261,7 @@ fn own_demand_reason(new: &NewDecision<'_>, demand: Option<&Demand>) -> &'static
         capacity::RULE
     } else if decision.panic {
         "panic"
-    } else if new.ordered == Some(0) {
+    } else if new.wanted == Some(0) {
         "idle"
     } else {
         "load"

@@ -17,7 +17,7 @@ impl Decider {
             memory: self.memory.save(),
             status: self.status,
             activity: *self.zero.activity(),
-            ordered: self.ordered,
+            ordered: self.own_order,
             path: self.path,
         }
     }
@@ -38,13 +38,13 @@ impl Decider {
         saved.load.put_into(&mut self.collection, saved.at, now);
         self.memory = Memory::restore(spec.scale.scale_down_delay, &saved.memory, self.compat);
         self.status = saved.status;
-        self.ordered = saved.ordered;
+        self.own_order = saved.ordered;
         // The starting pods may have been ordered after the state was saved. The saved pod count stays in force until
         // stats arrive, so it is raised to include them.
         if self.compat == Compat::Better && starting(&self.view) > 0 {
             self.hold_pods(now);
             let pods = ready(&self.view) + starting(&self.view);
-            self.ordered = self.ordered.max(Some(pods));
+            self.own_order = self.own_order.max(Some(pods));
             self.status.desired = self.status.desired.max(self.memory.max_panic_pods());
         }
     }
@@ -53,7 +53,7 @@ impl Decider {
     pub(crate) fn take_over(&mut self, takeover: &Takeover, now: Moment) {
         self.zero = ZeroState::restore(takeover.activity, takeover.path, self.compat);
         self.path = takeover.path;
-        self.ordered = Some(takeover.replicas);
+        self.own_order = Some(takeover.replicas);
         // The existing pods are kept by entering panic mode, which never scales down. Knative does the same for two or
         // more ready pods.
         let held_pods = takeover.held();

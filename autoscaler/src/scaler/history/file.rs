@@ -60,14 +60,14 @@ struct SummaryRow(i32, i32, u32, u32, f64, f64, f64, f64, (f32, f32), (f32, f32)
 
 impl Row {
     fn of(record: &Record) -> Row {
-        let Record { at, last, times, ordered, path, want, summary, reasons: _ } = record;
+        let Record { at, last, times, wanted, path, bounded, summary, reasons: _ } = record;
         let summary = match summary {
             Ok(summary) => Ok(SummaryRow::of(summary)),
             Err(undecided) => Err(undecided.as_str().to_owned()),
         };
         let steps = record.steps().iter().map(|step| (step.limit.as_str().to_owned(), step.from, step.to)).collect();
         let is_direct = *path == Path::Direct;
-        Row(at.unix_millis(), last.unix_millis(), *times, *ordered, is_direct, *want, summary, steps)
+        Row(at.unix_millis(), last.unix_millis(), *times, *wanted, is_direct, *bounded, summary, steps)
     }
 
     /// Returns the time of the record's first decision.
@@ -83,7 +83,7 @@ impl Row {
         kept: Option<KeptReport>,
         by_capacity: bool,
     ) -> Option<Record> {
-        let Row(at, last, times, ordered, is_direct, want, summary, step_rows) = self;
+        let Row(at, last, times, wanted, is_direct, bounded, summary, step_rows) = self;
         if at > last {
             return None;
         }
@@ -99,9 +99,9 @@ impl Row {
             at: Moment::from_unix_millis(at),
             last: Moment::from_unix_millis(last),
             times,
-            ordered,
+            wanted,
             path: if is_direct { Path::Direct } else { Path::Activator },
-            want,
+            bounded,
             summary,
             reasons: Reasons::new(steps.into(), signals, kept),
         })

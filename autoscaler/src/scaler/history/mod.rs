@@ -31,10 +31,10 @@ pub(crate) struct Record {
     /// The number of merged decisions.
     pub(crate) times: u32,
     /// The pod count of the order, including the pods that dependants need; `None` before the first order.
-    pub(crate) ordered: Option<u32>,
+    pub(crate) wanted: Option<u32>,
     pub(crate) path: Path,
-    /// The pod count after the scale bounds, or -1 if it is unknown. It can be 0 while `ordered` retains the last pod.
-    pub(crate) want: i32,
+    /// The pod count after the scale bounds, or -1 if it is unknown. It can be 0 while `wanted` retains the last pod.
+    pub(crate) bounded: i32,
     /// The numbers of the last merged decision.
     pub(crate) summary: Result<Summary, Undecided>,
     pub(crate) reasons: Reasons,
@@ -161,7 +161,7 @@ pub(crate) struct NewDecision<'a> {
     pub(crate) at: Moment,
     pub(crate) decision: &'a Result<Decision, Undecided>,
     pub(crate) verdict: &'a ZeroVerdict,
-    pub(crate) ordered: Option<u32>,
+    pub(crate) wanted: Option<u32>,
     pub(crate) signals: Option<&'a Arc<SignalsReport>>,
     pub(crate) kept: Option<&'a KeptReport>,
     pub(crate) by_capacity: bool,
@@ -186,9 +186,9 @@ impl NewDecision<'_> {
             at: self.at,
             last: self.at,
             times: 1,
-            ordered: self.ordered,
+            wanted: self.wanted,
             path: self.verdict.path,
-            want: self.verdict.want,
+            bounded: self.verdict.want,
             summary: self.summary(),
             reasons: self.reasons(),
         }
@@ -236,7 +236,7 @@ impl Record {
     }
 
     fn has_same_outcome(&self, new: &NewDecision<'_>) -> bool {
-        self.ordered == new.ordered && self.path == new.verdict.path && self.want == new.verdict.want
+        self.wanted == new.wanted && self.path == new.verdict.path && self.bounded == new.verdict.want
     }
 
     fn has_same_summary(&self, new: &NewDecision<'_>) -> bool {

@@ -56,15 +56,15 @@ fn verdict(want: i32) -> ZeroVerdict {
     }
 }
 
-fn add(history: &mut History, at: i64, made: &Result<Decision, Undecided>, ordered: u32) -> bool {
-    let verdict = verdict(i32::try_from(ordered).unwrap());
+fn add(history: &mut History, at: i64, made: &Result<Decision, Undecided>, wanted: u32) -> bool {
+    let verdict = verdict(i32::try_from(wanted).unwrap());
     history.add(&NewDecision {
         by_capacity: false,
         kept: None,
         at: second(at),
         decision: made,
         verdict: &verdict,
-        ordered: Some(ordered),
+        wanted: Some(wanted),
         signals: None,
     })
 }
@@ -116,7 +116,7 @@ fn a_lookup_by_time_returns_the_record_and_its_neighbours() {
     }
     let at = |seconds| {
         let (before, stood, after) = history.at(second(seconds))?;
-        let pods = |record: Option<&Record>| record.and_then(|record| record.ordered);
+        let pods = |record: Option<&Record>| record.and_then(|record| record.wanted);
         Some((pods(before), pods(Some(stood)), pods(after)))
     };
     assert_eq!(history.since(), Some(second(10)));

@@ -136,7 +136,7 @@ impl Decider {
             memory,
             status,
             zero,
-            ordered,
+            own_order,
             path,
             signals,
             needs,
@@ -153,7 +153,7 @@ impl Decider {
             last_used: _,
             wakes: _,
             durations: _,
-            requested: _,
+            bounded_with_needs: _,
             history: _,
             early: _,
             dropped_stats: _,
@@ -179,7 +179,7 @@ impl Decider {
             active: (activity.active().status().to_owned(), activity.active().reason().to_owned()),
             active_since: activity.since().unix_nanos(),
             initialized: activity.initialized(),
-            ordered: *ordered,
+            ordered: *own_order,
             direct: *path == Path::Direct,
             lacked_capacity: zero.lacked_capacity.map(Moment::unix_nanos),
             signals: signals.as_deref().map(RecordedSignals::of),
@@ -216,7 +216,7 @@ impl Decider {
         self.path = if checkpoint.direct { Path::Direct } else { Path::Activator };
         self.zero = ZeroState::restore(activity, self.path, self.compat);
         self.zero.lacked_capacity = checkpoint.lacked_capacity.map(Moment::from_unix_nanos);
-        self.ordered = checkpoint.ordered;
+        self.own_order = checkpoint.ordered;
 
         // A recording of the default mode may be replayed in strict mode, which has neither signals nor needs.
         let signals = checkpoint.signals.map(RecordedSignals::signals).transpose()?;

@@ -4,8 +4,8 @@
 //!
 //! 1. `wish_stable` and `wish_panic` are the pods that each window's load needs.
 //! 2. `desired` is the count after the decision's `limits`.
-//! 3. `want` is the count after the scale `bounds`.
-//! 4. `ordered` is the count sent to the platform. It includes retained pods and those that dependants need.
+//! 3. `want` is the count after the scale `bounds`, which the evaluation calls `bounded`.
+//! 4. `ordered` is the order's `wanted`. It includes retained pods and those that dependants need.
 
 use super::number::Number;
 use crate::scaler::decider::Evaluated;

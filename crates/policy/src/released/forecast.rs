@@ -61,7 +61,7 @@ where
         memory: course.memory.clone(),
         status: course.status,
         zero: course.zero,
-        ordered: course.ordered,
+        own_order: course.ordered,
         ready: course.ready,
         starting: course.starting,
         pods: course.pods,

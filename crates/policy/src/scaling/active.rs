@@ -142,17 +142,17 @@ impl Activity {
     }
 }
 
-/// Returns the state that follows `current`. `want` is [`Standing::want`], and `needed` is [`Activity::enough`].
-fn next_state(current: Active, want: i32, has_enough_pods: bool, needed: i32, compat: Compat) -> Active {
+/// Returns the state that follows `current`. `bounded` is [`Standing::want`], and `needed` is [`Activity::enough`].
+fn next_state(current: Active, bounded: i32, has_enough_pods: bool, needed: i32, compat: Compat) -> Active {
     // `needed` is 0 only for a new revision with an `initial-scale` of 0, which goes idle without a start.
-    if want == 0 || needed <= 0 {
+    if bounded == 0 || needed <= 0 {
         // A starting revision wants zero pods only after its progress deadline has passed.
         let start_timed_out = matches!(current, Active::Starting(_)) && needed > 0;
         return if start_timed_out { Active::No(Idle::TimedOut) } else { idle_state(current, compat) };
     }
     // An unknown pod count does not wake an idle revision.
-    let is_want_unknown = want < 0;
-    if is_want_unknown && matches!(current, Active::No(_)) {
+    let is_count_unknown = bounded < 0;
+    if is_count_unknown && matches!(current, Active::No(_)) {
         return if has_enough_pods { current } else { idle_state(current, compat) };
     }
     if has_enough_pods { Active::Yes } else { Active::Starting(Starting::Queued) }

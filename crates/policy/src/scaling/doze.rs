@@ -96,10 +96,16 @@ pub(super) fn extend_retention(spec: &ServiceSpec, bounds: Bounds, activity: &Ac
 }
 
 /// Whether the last pod should doze, because the service's own retention period is over and only the doze time keeps
-/// the pod. `ordered` is the pod count that is in force once `verdict` has been applied.
-pub fn is_due(spec: &ServiceSpec, zero: &ZeroState, verdict: &ZeroVerdict, ordered: Option<u32>, now: Moment) -> bool {
+/// the pod. `own_order` is the pod count that is in force once `verdict` has been applied.
+pub fn is_due(
+    spec: &ServiceSpec,
+    zero: &ZeroState,
+    verdict: &ZeroVerdict,
+    own_order: Option<u32>,
+    now: Moment,
+) -> bool {
     let activity = zero.activity();
-    let retains_a_pod = verdict.want <= 0 && ordered.is_some_and(|pods| pods > 0);
+    let retains_a_pod = verdict.want <= 0 && own_order.is_some_and(|pods| pods > 0);
     let is_idle = activity.active() == Active::No(Idle::NoTraffic);
     let is_past_retention = activity.lasts(now) >= spec.bounds.retention;
     is_enabled(spec) && retains_a_pod && is_idle && is_past_retention

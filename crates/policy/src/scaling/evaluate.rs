@@ -78,8 +78,8 @@ pub fn evaluate(
     conclude(decision, spec, &spec.scale, spec.bounds, inputs, state, now)
 }
 
-/// Like [`evaluate`], for a revision with signals. Only the default mode has signals. `ordered` is the pod count of
-/// the last order.
+/// Like [`evaluate`], for a revision with signals. Only the default mode has signals. `own_order` is the pod count of
+/// the last order, without the pods for dependants.
 ///
 /// The decision lists the limits on the request load, and the [`Demand`] lists the rules that applied after them. The
 /// verdict leaves out pods that run only because another service needs this one.
@@ -88,7 +88,7 @@ pub fn evaluate_with_signals(
     inputs: &ScaleInputs,
     mut state: ScalerState<'_>,
     signals: &mut Signals,
-    ordered: Option<u32>,
+    own_order: Option<u32>,
     needs: &NeedState,
     now: Moment,
 ) -> (Evaluation, Demand) {
@@ -112,7 +112,7 @@ pub fn evaluate_with_signals(
         _ => None,
     };
 
-    let current = ordered.unwrap_or(inputs.ready.saturating_add(inputs.starting));
+    let current = own_order.unwrap_or(inputs.ready.saturating_add(inputs.starting));
     let current = i32::try_from(current).unwrap_or(i32::MAX);
     let situation = Situation { revision: spec, current, by_requests, floor: inputs.floor, needs };
     let Combined { demand, own_pods } = signals.demand(&situation, now);

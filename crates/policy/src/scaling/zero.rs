@@ -4,8 +4,9 @@
 //! pods are removed only once the activator is known to be there. [`verdict`] is Knative's rule for
 //! one instant, and [`ZeroState::step`] applies it on each tick.
 //!
-//! The pod count has three stages here. `desired` comes from the decision, and `want` is that count after the bounds.
-//! `order` is the count sent to the platform, which lags behind a `want` of 0 while the last pods are retained.
+//! The pod count has three stages here. `desired` comes from the decision, and `bounded` is that count after the
+//! bounds, which the released types call `want`. `order` is the revision's own order, which lags behind a bounded count
+//! of 0 while the last pods are retained.
 
 use crate::scaling::active::{Active, Activity, Standing};
 use crate::scaling::limit::{LimitKind, Steps};
@@ -34,7 +35,7 @@ pub enum Probe {
 /// What to do with the pods at one moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Verdict {
-    /// Desired pods, or -1 if unknown. It can be 0 while the last pods are retained.
+    /// The pod count after the bounds, or -1 if unknown. It can be 0 while the last pods are retained.
     pub want: i32,
     /// The pod count to order; `None` keeps the previous order.
     pub order: Option<u32>,
@@ -49,7 +50,7 @@ pub struct Verdict {
 /// The result of [`ZeroState::step`]: a [`Verdict`], the request path, and whether the state changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ZeroVerdict {
-    /// Desired pods, or -1 if unknown. It can be 0 while the last pods are retained.
+    /// The pod count after the bounds, or -1 if unknown. It can be 0 while the last pods are retained.
     pub want: i32,
     /// The pod count to order; `None` keeps the previous order.
     pub order: Option<u32>,
@@ -149,18 +150,18 @@ impl ZeroState {
 
     /// A revision that has left the direct path for lack of capacity returns only when capacity has sufficed for a
     /// stable window. A steady load near the threshold would otherwise switch the path every few seconds.
-    fn update_path(&mut self, input: &ZeroInput<'_>, want: i32, now: Moment) {
-        let follows_load = want != 0 && input.ready > 0 && input.spec.target_burst_capacity > 0.0;
+    fn update_path(&mut self, input: &ZeroInput<'_>, bounded: i32, now: Moment) {
+        let follows_load = bounded != 0 && input.ready > 0 && input.spec.target_burst_capacity > 0.0;
         let has_been_direct = self.path == Path::Direct || self.lacked_capacity.is_some();
         if self.compat == Compat::Strict || !follows_load {
             self.lacked_capacity = None;
-        } else if has_been_direct && want > 0 && input.excess_burst_capacity < 0 {
+        } else if has_been_direct && bounded > 0 && input.excess_burst_capacity < 0 {
             self.lacked_capacity = Some(now);
         }
         self.lacked_capacity.take_if(|lacked| now.since(*lacked) >= input.spec.stable_window);
         self.path = match self.lacked_capacity {
             Some(_) => Path::Activator,
-            None => next_path(self.path, want, input.excess_burst_capacity, input.ready, self.compat),
+            None => next_path(self.path, bounded, input.excess_burst_capacity, input.ready, self.compat),
         };
     }
 }
@@ -170,18 +171,18 @@ impl ZeroState {
 /// Knative routes through the activator whenever the desired count is unknown, so an autoscaler
 /// restart moves every revision. The default mode keeps the path in that case, and never routes
 /// directly to a revision without ready pods.
-pub fn next_path(path: Path, want: i32, excess_burst_capacity: i32, ready: u32, compat: Compat) -> Path {
+pub fn next_path(path: Path, bounded: i32, excess_burst_capacity: i32, ready: u32, compat: Compat) -> Path {
     match compat {
-        Compat::Strict => wanted_path(want, excess_burst_capacity),
+        Compat::Strict => wanted_path(bounded, excess_burst_capacity),
         Compat::Better if ready == 0 => Path::Activator,
-        Compat::Better if want < 0 => path,
-        Compat::Better => wanted_path(want, excess_burst_capacity),
+        Compat::Better if bounded < 0 => path,
+        Compat::Better => wanted_path(bounded, excess_burst_capacity),
     }
 }
 
 /// Returns the direct path if pods are desired and can absorb a burst, and the path through the activator otherwise.
-pub fn wanted_path(want: i32, excess_burst_capacity: i32) -> Path {
-    if want > 0 && excess_burst_capacity >= 0 { Path::Direct } else { Path::Activator }
+pub fn wanted_path(bounded: i32, excess_burst_capacity: i32) -> Path {
+    if bounded > 0 && excess_burst_capacity >= 0 { Path::Direct } else { Path::Activator }
 }
 
 /// Returns how many activators should serve a revision. Each carries `activator-capacity`, and together they must
@@ -198,10 +199,10 @@ pub fn num_activators(ready: u32, spec: &ScaleSpec) -> u32 {
 }
 
 /// Returns the desired count to display. An unknown count does not replace a known one.
-pub fn shown_scale(before: Option<i32>, want: i32) -> i32 {
+pub fn shown_scale(before: Option<i32>, bounded: i32) -> i32 {
     match before {
-        Some(known) if want < 0 && known >= 0 => known,
-        _ => want,
+        Some(known) if bounded < 0 && known >= 0 => known,
+        _ => bounded,
     }
 }
 
@@ -224,13 +225,13 @@ pub struct TargetMissing;
 /// # Errors
 /// [`TargetMissing`] if there is an order but no target.
 pub fn patch(order: Option<u32>, target: Target) -> Result<Option<u32>, TargetMissing> {
-    let Some(ordered) = order else { return Ok(None) };
+    let Some(order) = order else { return Ok(None) };
     let current = match target {
         Target::Missing => return Err(TargetMissing),
         Target::Unset => 1,
         Target::Pods(pods) => i64::from(pods),
     };
-    if i64::from(ordered) == current { Ok(None) } else { Ok(Some(ordered)) }
+    if i64::from(order) == current { Ok(None) } else { Ok(Some(order)) }
 }
 
 /// Applies the bounds and the scale-to-zero rules. `path` is the path last ordered.
@@ -242,9 +243,9 @@ pub fn verdict(input: &ZeroInput<'_>, activity: &Activity, path: Path, now: Mome
         return Verdict::keep_order(input.desired, Steps::new());
     }
     let mut steps = Steps::new();
-    let want = within_bounds(input, activity, compat, &mut steps);
-    if want > 0 {
-        return Verdict::scale_to(want, steps);
+    let bounded = within_bounds(input, activity, compat, &mut steps);
+    if bounded > 0 {
+        return Verdict::scale_to(bounded, steps);
     }
     if !input.bounds.scale_to_zero {
         steps.push(LimitKind::ScaleToZeroOff, 0, 1);
@@ -290,7 +291,7 @@ fn within_bounds(input: &ZeroInput<'_>, activity: &Activity, compat: Compat, ste
 }
 
 /// Handles a starting revision that needs no pods. Its pods stay until the progress deadline has passed,
-/// and until then `want` is unknown (-1), so that the revision does not go idle.
+/// and until then the count is unknown (-1), so that the revision does not go idle.
 fn zero_while_starting(input: &ZeroInput<'_>, starting_for: Duration, compat: Compat, mut steps: Steps) -> Verdict {
     let timeout = input.bounds.progress_deadline.saturating_add(START_SLACK);
     // Knative rechecks after a whole further timeout. The default mode rechecks at the deadline itself, so that moment
@@ -351,14 +352,14 @@ fn zero_while_idle(input: &ZeroInput<'_>, idle_for: Duration, mut steps: Steps) 
 
 impl Verdict {
     /// Returns a verdict that leaves the previous order in force.
-    fn keep_order(want: i32, steps: Steps) -> Verdict {
-        Verdict { want, order: None, recheck_after: None, probe: Probe::Unused, steps }
+    fn keep_order(bounded: i32, steps: Steps) -> Verdict {
+        Verdict { want: bounded, order: None, recheck_after: None, probe: Probe::Unused, steps }
     }
 
-    /// Returns a verdict that orders `want` pods.
-    fn scale_to(want: i32, steps: Steps) -> Verdict {
-        debug_assert!(want >= 0, "an unknown number is never ordered");
-        Verdict { order: u32::try_from(want).ok(), ..Verdict::keep_order(want, steps) }
+    /// Returns a verdict that orders `bounded` pods.
+    fn scale_to(bounded: i32, steps: Steps) -> Verdict {
+        debug_assert!(bounded >= 0, "an unknown number is never ordered");
+        Verdict { order: u32::try_from(bounded).ok(), ..Verdict::keep_order(bounded, steps) }
     }
 }
 

@@ -45,7 +45,7 @@ pub struct Course<'a> {
     /// The scale-to-zero state machine.
     pub zero: ZeroState,
     /// The pod count of the last order.
-    pub ordered: u32,
+    pub own_order: u32,
     /// Pods that take new requests.
     pub ready: u32,
     /// Pods that are starting.
@@ -124,7 +124,7 @@ where
 {
     let mut search = Search::new(course, beat, floor, latency(course, now), now);
     let mut forecast = Forecast::default();
-    if course.ordered == 0 {
+    if course.own_order == 0 {
         forecast.more.extend(search.first_request());
     } else {
         search.find_scale_ups(&mut forecast);

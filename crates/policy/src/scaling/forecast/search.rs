@@ -88,7 +88,7 @@ impl<'a, F: FnMut(Moment) -> Option<i32> + Clone> Search<'a, F> {
         let mut simulation = Simulation::new(self);
         simulation.course.collection.add(self.now, concurrency, rps);
         simulation.evaluate(self.now);
-        let pods = simulation.course.ordered;
+        let pods = simulation.course.own_order;
         (pods > 0).then_some(Change { when: When::FirstRequest, seconds: 0, pods })
     }
 
@@ -128,14 +128,14 @@ impl<'a, F: FnMut(Moment) -> Option<i32> + Clone> Search<'a, F> {
     /// Returns the change to zero pods if no request arrives.
     fn scale_to_zero(&mut self) -> Option<Change> {
         let mut simulation = Simulation::new(self);
-        while simulation.course.ordered > 0 && simulation.elapsed < whole_seconds(HORIZON_MAX) {
+        while simulation.course.own_order > 0 && simulation.elapsed < whole_seconds(HORIZON_MAX) {
             if !self.charge_evaluation() {
                 break;
             }
             simulation.advance(0.0, 0.0);
         }
         let change = Change { when: When::Nothing, seconds: simulation.elapsed, pods: 0 };
-        (simulation.course.ordered == 0).then_some(change)
+        (simulation.course.own_order == 0).then_some(change)
     }
 
     /// Returns the seconds until past load no longer affects decisions, plus `extra`.
@@ -204,11 +204,11 @@ impl<'a, F: FnMut(Moment) -> Option<i32> + Clone> Search<'a, F> {
             Metric::Rps => (load * self.latency, load),
         };
         let mut simulation = Simulation::new(self);
-        let pods_before = simulation.course.ordered;
+        let pods_before = simulation.course.own_order;
         let mut limit = None;
         while self.charge_evaluation() {
             limit = simulation.advance(concurrency, rps);
-            let pods = simulation.course.ordered;
+            let pods = simulation.course.own_order;
             if pods != pods_before {
                 let is_searched_for = match direction {
                     Direction::Up => pods > pods_before,

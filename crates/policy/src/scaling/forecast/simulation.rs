@@ -45,9 +45,9 @@ impl<'a, F: FnMut(Moment) -> Option<i32> + Clone> Simulation<'a, F> {
             self.course.collection.add(reported_at, concurrency, rps);
             let triggers_evaluation = self.course.status.poke(concurrency, self.course.compat);
             if triggers_evaluation {
-                let ordered_before = self.course.ordered;
+                let own_order_before = self.course.own_order;
                 let limit = self.evaluate(reported_at);
-                if self.course.ordered != ordered_before {
+                if self.course.own_order != own_order_before {
                     return limit;
                 }
             }
@@ -75,7 +75,7 @@ impl<'a, F: FnMut(Moment) -> Option<i32> + Clone> Simulation<'a, F> {
         };
         let Evaluation { decision, verdict } = evaluate(course.spec, &inputs, state, course.compat, at);
         if let Some(pods) = verdict.order {
-            course.ordered = pods;
+            course.own_order = pods;
             course.remove_surplus(pods);
         }
         course.in_path_since = match verdict.path {
@@ -93,12 +93,12 @@ fn last_limit(steps: &Steps) -> Option<LimitKind> {
 
 impl Course<'_> {
     /// Removes surplus pods, starting ones first.
-    fn remove_surplus(&mut self, ordered: u32) {
-        let surplus = self.ready.saturating_add(self.starting).saturating_sub(ordered);
+    fn remove_surplus(&mut self, own_order: u32) {
+        let surplus = self.ready.saturating_add(self.starting).saturating_sub(own_order);
         let cancelled = surplus.min(self.starting);
         self.starting -= cancelled;
         self.ready -= surplus - cancelled;
-        if self.ready == 0 && self.starting == 0 && ordered == 0 {
+        if self.ready == 0 && self.starting == 0 && own_order == 0 {
             self.pods = false;
         }
     }

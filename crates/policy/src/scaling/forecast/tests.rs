@@ -105,7 +105,7 @@ impl World<'_> {
         };
         let Evaluation { verdict, .. } = evaluate(course.spec, &inputs, state, course.compat, at);
         if let Some(pods) = verdict.order {
-            course.ordered = pods;
+            course.own_order = pods;
             course.starting = course.starting.min(pods.saturating_sub(course.ready));
             course.ready = if grows { pods } else { course.ready.min(pods) };
             course.pods = course.ready > 0;
@@ -114,8 +114,8 @@ impl World<'_> {
             (Path::Direct, _) => None,
             (Path::Activator, since) => since.or(Some(at)),
         };
-        if self.orders.last().is_none_or(|last| last.1 != course.ordered) {
-            self.orders.push((self.second, course.ordered));
+        if self.orders.last().is_none_or(|last| last.1 != course.own_order) {
+            self.orders.push((self.second, course.own_order));
         }
     }
 
@@ -123,15 +123,15 @@ impl World<'_> {
     fn first_change(&self, load: f64, latency: f64, within: u32) -> Option<(u32, u32)> {
         let mut ahead = self.clone();
         ahead.orders.clear();
-        let before = self.course.ordered;
+        let before = self.course.own_order;
         let load = match self.course.spec.scale.metric {
             Metric::Concurrency => (load, load / latency),
             Metric::Rps => (load * latency, load),
         };
         for fed in 1..=within {
             ahead.feed(load, false);
-            if ahead.course.ordered != before {
-                return Some((fed, ahead.course.ordered));
+            if ahead.course.own_order != before {
+                return Some((fed, ahead.course.own_order));
             }
         }
         None
@@ -149,7 +149,7 @@ fn world<'a>(spec: &'a ServiceSpec, rng: &mut Rng) -> World<'a> {
         memory: Memory::new(&spec.scale, 0, began, compat),
         status: Status::initial(&spec.scale, compat),
         zero: ZeroState::new(began, compat),
-        ordered: 0,
+        own_order: 0,
         ready: 0,
         starting: 0,
         pods: false,
@@ -190,7 +190,7 @@ fn predictions_hold_and_thresholds_are_within_one_percent() {
             match change.when {
                 When::Above(edge) => {
                     assert_eq!(simulate(edge.does), expected, "{}", context());
-                    let more = |of: Option<(u32, u32)>| of.is_some_and(|of| of.1 > world.course.ordered);
+                    let more = |of: Option<(u32, u32)>| of.is_some_and(|of| of.1 > world.course.own_order);
                     assert!(!more(simulate(edge.does_not)), "{}", context());
                     assert!(edge.does_not == 0.0 || !more(simulate(edge.does * 0.99)), "{}", context());
                     seen[0] += 1;
@@ -199,14 +199,14 @@ fn predictions_hold_and_thresholds_are_within_one_percent() {
                     assert_eq!(simulate(edge.does), expected, "{}", context());
                     // Neither a second less nor slightly more load causes the change.
                     assert_eq!(world.first_change(edge.does, latency, change.seconds - 1), None, "{}", context());
-                    let less = |of: Option<(u32, u32)>| of.is_some_and(|of| of.1 < world.course.ordered);
+                    let less = |of: Option<(u32, u32)>| of.is_some_and(|of| of.1 < world.course.own_order);
                     assert!(!less(simulate(edge.does_not)) && !less(simulate(edge.does * 1.01)), "{}", context());
                     seen[1] += 1;
                 }
                 When::Nothing if change.pods == 0 => {
                     let mut ahead = world.clone();
                     let mut fed = 0;
-                    while ahead.course.ordered > 0 && fed <= change.seconds {
+                    while ahead.course.own_order > 0 && fed <= change.seconds {
                         ahead.feed((0.0, 0.0), false);
                         fed += 1;
                     }
@@ -216,8 +216,8 @@ fn predictions_hold_and_thresholds_are_within_one_percent() {
                 When::Nothing => assert_eq!(simulate(0.0), expected, "{}", context()),
                 When::Any => {
                     assert_eq!(
-                        simulate(0.0).map(|of| of.1 > world.course.ordered),
-                        simulate(1e6).map(|of| of.1 > world.course.ordered),
+                        simulate(0.0).map(|of| of.1 > world.course.own_order),
+                        simulate(1e6).map(|of| of.1 > world.course.own_order),
                         "{}",
                         context()
                     );
@@ -226,13 +226,13 @@ fn predictions_hold_and_thresholds_are_within_one_percent() {
                     let mut ahead = world.clone();
                     ahead.course.collection.add(now, 1.0, 1.0);
                     ahead.decide(now, false);
-                    assert_eq!(ahead.course.ordered, change.pods, "{}", context());
+                    assert_eq!(ahead.course.own_order, change.pods, "{}", context());
                     seen[3] += 1;
                 }
             }
         }
         if predicted.more.is_empty() {
-            let ordered = world.course.ordered;
+            let ordered = world.course.own_order;
             assert!(ordered == 0 || world.first_change(1e8, latency, 60).is_none_or(|of| of.1 < ordered), "{seed}");
         }
     }
