@@ -136,10 +136,11 @@ impl Requests {
 
     pub(super) fn client_leaves(&mut self, key: Key) {
         let Some(request) = self.requests.get(key) else { return };
-        for (passage, slot, granted) in waited_for(request, self.has_direct_callers()).filter(|_| self.model.has_rules)
-        {
-            let admission = &mut self.gates[passage.gate].admission;
-            admission.note_departure(slot, moment(passage.arrived), moment(granted), moment(self.now));
+        if self.model.has_rules {
+            for (passage, slot, granted) in waited_for(request, self.has_direct_callers()) {
+                let admission = &mut self.gates[passage.gate].admission;
+                admission.note_departure(slot, moment(passage.arrived), moment(granted), moment(self.now));
+            }
         }
         let Request { attempt, at_pod, has_head, .. } = *request;
         self.conclude(attempt, End::GaveUp);
