@@ -120,10 +120,14 @@ impl<'a> Field<'a> {
 
     /// Reports each key that is not among the words of `known`.
     pub fn only(self, known: &str) -> Field<'a> {
-        for (key, field) in self.entries().filter(|(key, _)| !known.split_whitespace().any(|known| known == *key)) {
-            field.unknown(key, known.split_whitespace());
-        }
+        self.refuse_unknown(known.split_whitespace());
         self
+    }
+
+    pub(crate) fn refuse_unknown<'k>(&self, known: impl Iterator<Item = &'k str> + Clone) {
+        for (key, field) in self.entries().filter(|(key, _)| !known.clone().any(|known| known == *key)) {
+            field.unknown(key, known.clone());
+        }
     }
 
     /// Reports this field, whose key is `key`, and suggests one of `known`.

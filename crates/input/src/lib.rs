@@ -12,6 +12,8 @@ pub mod file;
 #[doc(hidden)]
 pub mod message;
 #[doc(hidden)]
+pub mod shape;
+#[doc(hidden)]
 pub mod stream;
 pub mod yaml;
 
