@@ -2,7 +2,8 @@
 
 use super::flags::{MEMORY_MIN, MetricFlag, RunFlags, Target};
 use crate::instance::flags::CompatFlag;
-use crate::signals::file::{self, Bounds};
+use crate::signals::file;
+use crate::signals::scaled_object::Bounds;
 use crate::signals::{CPU_PERCENT, Signals, mebibytes};
 use model::settings::MIN_SCALE;
 use policy::hpa::{Quantities, Resource, ResourceTarget};

@@ -1,26 +1,20 @@
 //! Reads `--triggers FILE`: a list of triggers, a ScaledObject or its `spec`. Secrets and
 //! TriggerAuthentications may be further documents of the file.
 
+use super::credentials::LocalCredentials;
+use super::scaled_object::{Bounds, ScaledObject, Spec, triggers};
 use crate::instance::on_runtime;
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use input::dialect::Dialect;
 use input::error::Errors;
 use input::field::Field;
+use input::shape::FromField;
 use input::yaml::{self, Node};
 use policy::signal::SignalSpec;
-use serde_json::Value;
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
-use triggers::{Authentication, Config, Credentials, Lookup, Poller, Trigger};
+use triggers::{Config, Poller};
 
 const MIB_MAX: u64 = 1;
-/// Longer text is not tried as a number.
-const NUMBER_LENGTH_MAX: usize = 32;
-const SPEC_KEYS: &str = "triggers pollingInterval cooldownPeriod initialCooldownPeriod fallback behavior \
-                         minReplicaCount maxReplicaCount idleReplicaCount advanced scaleTargetRef";
-const ADVANCED_KEYS: &str = "horizontalPodAutoscalerConfig scalingModifiers restoreToOriginalReplicaCount";
 
 /// The content of a triggers file.
 #[derive(Clone, Default, PartialEq)]
@@ -31,23 +25,6 @@ pub(crate) struct File {
     pub(crate) namespace: Option<String>,
     pub(crate) name: Option<String>,
     pub(crate) credentials: Arc<LocalCredentials>,
-}
-
-/// The pod counts that a ScaledObject sets.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Bounds {
-    pub(crate) min: Option<u32>,
-    pub(crate) max: Option<u32>,
-    pub(crate) activation: Option<u32>,
-}
-
-/// The file's Secrets, and the environment of `zeroscale`, which the pods inherit.
-#[derive(Clone, Default, PartialEq)]
-pub(crate) struct LocalCredentials {
-    /// The container's own variables, as they are written and in their order.
-    pub(crate) variables: Vec<(String, String)>,
-    secrets: BTreeMap<String, BTreeMap<String, String>>,
-    authentications: BTreeMap<String, Authentication>,
 }
 
 /// # Errors
@@ -79,16 +56,16 @@ fn parse(text: &str) -> Result<File, String> {
 impl File {
     /// Reads a ScaledObject, without credentials.
     pub(crate) fn of_object(document: &Field<'_>) -> File {
-        let metadata: Value = document.get("metadata").typed(as_written).unwrap_or_default();
-        check_annotations(document, &metadata);
-        let [namespace, name] = ["namespace", "name"].map(|key| metadata[key].as_str().map(str::to_owned));
-        File { namespace, name, ..File::of_spec(document.get("spec")) }
+        let ScaledObject { metadata, spec, .. } = ScaledObject::from_field(document.clone());
+        metadata.validate();
+        File { namespace: metadata.namespace, name: metadata.name, ..File::of_spec(spec) }
     }
 
     /// Reads the `spec` of one.
     pub(crate) fn of_spec(spec: Field<'_>) -> File {
-        let (config, bounds) = resolve(spec);
-        File { config, bounds, ..File::default() }
+        let spec = Spec::from_field(spec);
+        spec.validate();
+        File { bounds: spec.bounds(), config: spec.config, ..File::default() }
     }
 
     /// Reads a list of triggers.
@@ -115,21 +92,6 @@ impl File {
     }
 }
 
-impl LocalCredentials {
-    /// Takes a Secret or a TriggerAuthentication, and ignores other kinds.
-    pub(crate) fn add(&mut self, document: &Field<'_>) {
-        let name = || document.get("metadata").get("name").text().unwrap_or_default().to_owned();
-        match document.get("kind").text() {
-            Some("Secret") => self.secrets.extend([(name(), secret(document))]),
-            Some("TriggerAuthentication") => {
-                self.authentications
-                    .extend(document.get("spec").required().typed(as_written).map(|spec| (name(), spec)));
-            }
-            _ => {}
-        }
-    }
-}
-
 /// A list of triggers, or a single one, stands for a `spec` that has nothing else.
 fn as_mapping(document: Node) -> Node {
     let has = |key| matches!(&document.value, yaml::Value::Map(entries) if entries.iter().any(|(own, _)| own == key));
@@ -141,124 +103,11 @@ fn as_mapping(document: Node) -> Node {
     }
 }
 
-/// YAML's own types would turn the password `0x1F` into 31 and the list name `1.10` into 1.1.
-fn as_written(_: &str, _: &str) -> Option<Value> {
-    None
-}
-
-/// Trigger metadata needs quotes in KEDA, so people quote the other numbers too, or give them a unit.
-fn number(key: &str, text: &str) -> Option<Value> {
-    let is_time = ["Interval", "Period", "Seconds"].iter().any(|suffix| key.ends_with(suffix));
-    let time = model::duration::parse(text).ok().filter(|time| is_time && time.subsec_nanos() == 0);
-    let whole = text.trim().parse().ok().or(time.map(|time| time.as_secs())).map(Value::from);
-    whole.or_else(|| scalar(text).filter(Value::is_number))
-}
-
-/// What YAML makes of unquoted text, such as 16 of `0x10` and true of `yes`.
-fn scalar(text: &str) -> Option<Value> {
-    (text.len() <= NUMBER_LENGTH_MAX).then(|| Dialect::Standard.typed(text).ok())?
-}
-
-fn check_annotations(document: &Field<'_>, metadata: &Value) {
-    let mut annotations = metadata["annotations"].as_object().into_iter().flatten();
-    let is_on = |value: &Value| value.as_str().and_then(scalar) != Some(false.into());
-    if annotations.any(|(key, value)| key.starts_with("autoscaling.keda.sh/") && is_on(value)) {
-        document.get("metadata").get("annotations").error("those under autoscaling.keda.sh/ are not supported");
-    }
-}
-
-fn secret(document: &Field<'_>) -> BTreeMap<String, String> {
-    let text = |field: &Field<'_>| field.typed::<String>(as_written).unwrap_or_default();
-    let mut data = BTreeMap::new();
-    for (key, field) in document.get("data").entries() {
-        let encoded: String = text(&field).split_whitespace().collect();
-        match STANDARD.decode(encoded).ok().and_then(|bytes| String::from_utf8(bytes).ok()) {
-            Some(decoded) => data.extend([(key.to_owned(), decoded)]),
-            None => field.error("is not base64; plain text goes in stringData"),
-        }
-    }
-    data.extend(document.get("stringData").entries().map(|(key, field)| (key.to_owned(), text(&field))));
-    data
-}
-
-fn triggers(list: &Field<'_>) -> Vec<Trigger> {
-    let triggers = list.typed(|key, text| (key == "useCachedMetrics").then(|| scalar(text))?);
-    for trigger in list.items() {
-        // `Trigger` takes an unquoted `{job="a"}`, which is a mapping, as its JSON text.
-        trigger.get("metadata").typed::<BTreeMap<String, Option<String>>>(as_written);
-    }
-    triggers.unwrap_or_default()
-}
-
-fn resolve(spec: Field<'_>) -> (Config, Bounds) {
-    let spec = spec.only(SPEC_KEYS);
-    let advanced = spec.get("advanced").only(ADVANCED_KEYS);
-    let hpa = advanced.get("horizontalPodAutoscalerConfig").only("behavior name");
-    let count = |key: &str| spec.get(key).typed::<u32>(number);
-    let check = |key: &str, is_invalid: bool, problem: &str| is_invalid.then(|| spec.get(key).error(problem));
-    let config = Config {
-        triggers: triggers(&spec.get("triggers")),
-        polling_interval: count("pollingInterval"),
-        cooldown_period: count("cooldownPeriod"),
-        fallback: spec.get("fallback").typed(number),
-        behavior: spec.get("behavior").typed(number).or(hpa.get("behavior").typed(number)),
-    };
-    // KEDA's webhook leaves an empty one in every stored object.
-    if advanced.get("scalingModifiers").entries().count() > 0 {
-        advanced.get("scalingModifiers").error("is not supported; the largest demand of all triggers applies");
-    }
-    let [min, max, idle, initial] =
-        ["minReplicaCount", "maxReplicaCount", "idleReplicaCount", "initialCooldownPeriod"].map(count);
-    check("triggers", config.triggers.is_empty(), "must not be empty");
-    check("initialCooldownPeriod", initial > Some(0), "is not supported; a local service starts at zero");
-    check("behavior", spec.get("behavior").exists() && hpa.get("behavior").exists(), "is also set under `advanced`");
-    let is_too_low = max.is_some_and(|max| max < min.unwrap_or(0).max(1));
-    check("maxReplicaCount", is_too_low, "must be at least 1 and at least minReplicaCount");
-    check("idleReplicaCount", idle > Some(0), "must be 0");
-    (config, Bounds { min: idle.or(min), max, activation: idle.and(min).filter(|&min| min > 0) })
-}
-
-impl Credentials for LocalCredentials {
-    fn secret<'a>(&'a self, name: &'a str) -> Lookup<'a, BTreeMap<String, String>> {
-        Box::pin(async move { Ok(self.secrets.get(name).cloned()) })
-    }
-
-    fn variable<'a>(&'a self, name: &'a str) -> Lookup<'a, String> {
-        let mut own = BTreeMap::<&str, String>::new();
-        for (name, text) in &self.variables {
-            let value =
-                input::expand::variable(text, |name| own.get(name).cloned().or_else(|| std::env::var(name).ok()));
-            // A variable that only passes on an unset one is reported as unset, and is not sent as a password.
-            let is_unset = value == *text && text.starts_with("$(") && text.ends_with(')');
-            if !is_unset {
-                own.insert(name, value);
-            }
-        }
-        let value = own.remove(name).map(Ok).or_else(|| std::env::var_os(name).map(|value| value.into_string()));
-        Box::pin(async move { value.transpose().map_err(|_| "the variable is not UTF-8 text".to_owned()) })
-    }
-
-    fn authentication<'a>(&'a self, name: &'a str) -> Lookup<'a, Authentication> {
-        Box::pin(async move { Ok(self.authentications.get(name).cloned()) })
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     const TRIGGER: &str = "{type: redis, metadata: {address: r, listName: 1.10, password: 0x1F, enableTLS: no}}";
-
-    #[tokio::test]
-    async fn a_variable_has_the_value_that_the_app_gets() {
-        let variables =
-            [("HOST", "redis"), ("ADDRESS", "$(HOST):6379"), ("PASSWORD", "a$$b"), ("KEY", "$(NO_SUCH_KEY)")];
-        let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned())).to_vec();
-        let credentials = LocalCredentials { variables, ..LocalCredentials::default() };
-        for (name, value) in [("ADDRESS", Some("redis:6379")), ("PASSWORD", Some("a$b")), ("KEY", None)] {
-            assert_eq!(credentials.variable(name).await.unwrap().as_deref(), value);
-        }
-    }
 
     #[test]
     fn every_form_gives_the_metadata_as_written() {

@@ -1,6 +1,8 @@
 //! Feeds the autoscaler with a local service's CPU usage, memory usage and triggers.
 
+pub(crate) mod credentials;
 pub(crate) mod file;
+pub(crate) mod scaled_object;
 pub(crate) mod usage;
 
 use crate::assemble::Components;

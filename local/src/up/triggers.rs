@@ -3,7 +3,8 @@
 use super::annotations::{Own, TRIGGERS};
 use super::template::{self, Template};
 use super::yaml::Field;
-use crate::signals::file::{File, LocalCredentials};
+use crate::signals::credentials::LocalCredentials;
+use crate::signals::file::File;
 use crate::signals::needs_request;
 use knative::annotations::keys;
 use policy::hpa::Resource;
