@@ -3,7 +3,7 @@
 //! | job | module |
 //! | --- | --- |
 //! | reading the files and containers | [`watch`], [`yaml`], [`manifest`], [`named_files`] |
-//! | a Knative Service | [`knative_service`], [`template`], [`probe`], [`traffic`], [`ignored`] |
+//! | a Knative Service | [`knative_service`], [`template`], [`probe`], [`traffic`] |
 //! | the short form, and a container's labels | [`apps`], [`script`], [`salvage`], [`env_file`], [`containers`](mod@containers), [`flat`] |
 //! | what all forms share | [`service`], [`name`], [`annotations`], [`triggers`], [`needs`], [`urls`], [`mistakes`] |
 //! | who may reach a service | [`guards`], [`stray_guards`], [`access`] |
@@ -18,7 +18,6 @@ mod defaults;
 mod env_file;
 mod flat;
 mod guards;
-mod ignored;
 mod isolation;
 mod knative_service;
 mod ledger;

@@ -1,28 +1,19 @@
-//! Reads a Service's `spec.template`. A change of a [`Template`] makes a new revision, unless only its scaling changes.
+//! What a service's pods run, and how they scale. A change of a [`Template`] makes a new revision, unless only its scaling changes.
 
-use super::annotations::{self, Own};
-use super::ignored;
-use super::probe::{self, Probe};
-use super::yaml::{self, Field};
+use super::annotations;
+use super::probe::Probe;
+use super::yaml::Field;
 use knative::annotations::{Annotations, without_cluster};
 use model::service::StopSignal;
 use model::settings::{self, ALL, Given, Kind, Setting};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use supervisor::config::{Check, WorkerProbe};
 use supervisor::container::is_run_command;
 
 /// Of the command and the variables together. The reaper takes them in one message.
 const BYTES_MAX: usize = 32 << 10;
-
-const POD: &str = "containers containerConcurrency timeoutSeconds responseStartTimeoutSeconds idleTimeoutSeconds
-    terminationGracePeriodSeconds initContainers volumes affinity automountServiceAccountToken dnsConfig dnsPolicy
-    enableServiceLinks hostAliases hostIPC hostNetwork hostPID imagePullSecrets nodeSelector priorityClassName
-    runtimeClassName schedulerName securityContext serviceAccountName shareProcessNamespace tolerations
-    topologySpreadConstraints";
-const CONTAINER: &str = "command args env envFrom image ports readinessProbe workingDir volumeMounts imagePullPolicy
-    livenessProbe name resources securityContext startupProbe terminationMessagePath terminationMessagePolicy";
 
 /// It is saved, so that `traffic` can name an earlier revision after a restart.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -97,7 +88,7 @@ impl Template {
     }
 
     /// Gives the annotations of text settings their one spelling, so that another spelling makes no new revision.
-    fn respell_texts(&mut self) {
+    pub(super) fn respell_texts(&mut self) {
         for setting in ALL.iter().filter(|setting| matches!(setting.kind, Kind::Text { .. })) {
             if let Some(Ok(value)) = self.annotations.get(setting.annotation).map(|text| setting.parse(text)) {
                 self.annotations.remove(setting.annotation);
@@ -188,97 +179,6 @@ pub(super) fn is_too_large(command: &[String], env: &[(String, String)]) -> bool
     texts.map(|text| text.len() + size_of::<u64>()).sum::<usize>() > BYTES_MAX
 }
 
-/// `folder` is the file's, and `concurrency` the default limit. `notes` gets the fields that have no effect.
-/// A worker is probed only if it `is_dependency`.
-pub(super) fn read(
-    template: &Field<'_>,
-    own: &Own<'_>,
-    folder: &Path,
-    concurrency: u32,
-    is_dependency: bool,
-    notes: &mut Vec<String>,
-) -> Template {
-    let pod = template.get("spec").required().only(POD);
-    let containers = pod.get("containers").items();
-    if let Some(second) = containers.get(1) {
-        second.error("only one container can run locally");
-    }
-    let Some(container) = containers.into_iter().next().map(|container| container.only(CONTAINER)) else {
-        return pod.get("containers").invalid("must list one container").unwrap_or_default();
-    };
-    for field in
-        [pod.get("initContainers"), pod.get("volumes"), container.get("envFrom"), container.get("volumeMounts")]
-    {
-        if !field.items().is_empty() {
-            field.error("needs a cluster");
-        }
-    }
-    let local = own.get(annotations::LOCAL_COMMAND);
-    // With a local command, an absolute directory is one inside the image.
-    let directory = container.get("workingDir").text().filter(|path| !(local.exists() && path.starts_with('/')));
-    let worker = yaml::boolean(&own.get(annotations::WORKER)).unwrap_or(false);
-    let (h2c, container_port, ports) = port(&container, worker);
-    let readiness = container.get("readinessProbe");
-    let startup = container.get("startupProbe");
-    let mut has_startup = startup.exists() && !worker;
-    if !worker {
-        probe::obstacle(&readiness, &ports).into_iter().for_each(|(field, problem)| field.error(problem));
-        if let Some((field, problem)) = probe::obstacle(&startup, &ports) {
-            notes.push(format!("{}: {problem}; the probe is ignored", field.place()));
-            has_startup = false;
-        }
-    }
-    let startup = has_startup.then_some(startup);
-    notes.extend(ignored::of_pod(&pod, &container, worker, is_dependency));
-    if directory.is_none() {
-        notes.extend(ignored::note(&container.get("workingDir"), "the local command runs in the file's directory"));
-    }
-    let mut template = Template {
-        command: command(&container, &local),
-        directory: directory.map_or_else(|| folder.to_owned(), |directory| folder.join(directory)),
-        env: container.get("env").items().into_iter().filter_map(variable).collect(),
-        image: container.get("image").text().map(str::to_owned),
-        annotations: own.of_revision(),
-        concurrency: pod.get("containerConcurrency").count().unwrap_or(concurrency),
-        timeout: pod.get("timeoutSeconds").count().unwrap_or(0),
-        response_start_timeout: pod.get("responseStartTimeoutSeconds").count().unwrap_or(0),
-        idle_timeout: pod.get("idleTimeoutSeconds").count().unwrap_or(0),
-        stop_timeout: pod.get("terminationGracePeriodSeconds").count(),
-        h2c,
-        millicores: thousandths(&container.get("resources").get("requests").get("cpu")),
-        probe: if worker && is_dependency {
-            probe::read_for_worker(readiness, &container)
-        } else {
-            probe::read(readiness)
-        },
-        worker,
-        start: Some(Start {
-            container_port,
-            budget: startup.as_ref().map_or(0, probe::budget),
-            probe: startup.map(probe::read),
-        }),
-        ..Template::default()
-    };
-    template.respell_texts();
-    if is_too_large(&template.command, &template.env) {
-        container.error("its command, args and env are larger than 32 KiB");
-    }
-    template
-}
-
-fn command(container: &Field<'_>, local: &Field<'_>) -> Vec<String> {
-    let given = if local.exists() { local.clone() } else { container.get("command") };
-    let mut command = if local.exists() { local.embedded(|field| Some(yaml::texts(field))) } else { None }
-        .unwrap_or_else(|| yaml::texts(&container.get("command")));
-    if !given.exists() {
-        given.error("is missing; images do not run locally, so set it or the annotation zeroscale.dev/local-command");
-    } else if command.first().is_none_or(String::is_empty) {
-        given.error("must start with a program");
-    }
-    command.extend(yaml::texts(&container.get("args")));
-    command
-}
-
 /// A positive quantity, in thousandths.
 pub(super) fn thousandths(field: &Field<'_>) -> Option<i64> {
     let text = field.text()?;
@@ -287,48 +187,10 @@ pub(super) fn thousandths(field: &Field<'_>) -> Option<i64> {
     Some((units * 1000.0).ceil() as i64).filter(|thousandths| *thousandths > 0)
 }
 
-fn variable(entry: Field<'_>) -> Option<(String, String)> {
-    let entry = entry.only("name value valueFrom");
-    if entry.get("valueFrom").exists() {
-        return entry.get("valueFrom").invalid("needs a cluster; set `value`, which may be $(NAME) of the environment");
-    }
-    let field = entry.get("name").required();
-    let name = field.text()?;
-    if let Some(problem) = variable_problem(name) {
-        return field.invalid(problem);
-    }
-    Some((name.to_owned(), entry.get("value").text().unwrap_or_default().to_owned()))
-}
-
 /// Why a service cannot set a variable of this name.
 pub(super) fn variable_problem(name: &str) -> Option<String> {
     if ["PORT", "K_SERVICE", "K_CONFIGURATION", "K_REVISION"].contains(&name) {
         return Some(format!("{name} is set for each pod, and cannot be changed"));
     }
     (name.is_empty() || name.contains(['=', '\0'])).then(|| format!("{name:?} is not a variable's name"))
-}
-
-/// The declared protocol and number, and the ways in which a probe may name the port.
-fn port<'a>(container: &Field<'a>, worker: bool) -> (Option<bool>, Option<u16>, Vec<&'a str>) {
-    let ports = container.get("ports").items();
-    if let Some(second) = ports.get(1) {
-        second.error("a service has only one port");
-    }
-    let Some(port) = ports.into_iter().next().map(|port| port.only("containerPort name protocol")) else {
-        return (None, None, vec!["0", "8080"]);
-    };
-    if port.get("protocol").text().is_some_and(|protocol| !protocol.eq_ignore_ascii_case("TCP")) {
-        port.get("protocol").error("must be TCP");
-    }
-    let number = port.get("containerPort");
-    let name = port.get("name");
-    let declared = number.parse::<u16>("a port number").filter(|number| *number > 0);
-    let h2c = match name.text() {
-        None | Some("") => None,
-        Some(known @ ("h2c" | "http1")) => Some(known == "h2c"),
-        // A worker's port is its own business.
-        Some(_) if worker => None,
-        Some(other) => name.invalid(format_args!("{other:?} is neither http1 nor h2c")),
-    };
-    (h2c, declared, [Some("0"), number.text().or(Some("8080")), name.text()].into_iter().flatten().collect())
 }

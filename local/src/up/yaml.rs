@@ -2,6 +2,8 @@
 
 pub(super) use input::error::{Blame, Errors};
 pub(super) use input::field::Field;
+pub(super) use input::mapping;
+pub(super) use input::shape::{FromField, Others, Placed};
 
 use super::salvage;
 use input::dialect::Dialect;
@@ -78,4 +80,13 @@ pub(super) fn is_set(field: &Field<'_>) -> bool {
 /// A list in which no item may be empty.
 pub(super) fn texts(field: &Field<'_>) -> Vec<String> {
     field.items().into_iter().filter_map(|item| item.required().text().map(str::to_owned)).collect()
+}
+
+/// What [`texts`] reads.
+pub(super) struct Texts(pub(super) Vec<String>);
+
+impl FromField<'_> for Texts {
+    fn from_field(field: Field<'_>) -> Self {
+        Texts(texts(&field))
+    }
 }
