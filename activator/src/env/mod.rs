@@ -13,7 +13,7 @@ pub use crate::released::env::{Settings, read};
 use crate::config::{AuthServers, Cluster, Config};
 use crate::stats::websocket;
 use http_proxy::config::http1::Http1;
-use http_proxy::message::trust::{Ranges, Trust};
+use http_proxy::message::trust::Trust;
 use http_proxy::net::tls;
 use model::compat::Compat;
 use model::duration;
@@ -123,15 +123,15 @@ impl Ports {
 #[doc(hidden)]
 pub fn read_settings(env: &mut Env, resolv_conf: &str) -> ProgramSettings {
     let compat: Compat = env.own("ZEROSCALE_COMPAT", str::parse).unwrap_or_default();
-    let pod_name = read_required(env, "POD_NAME", compat);
-    let pod_ip = read_required(env, "POD_IP", compat);
-    let namespace = read_required(env, "SYSTEM_NAMESPACE", compat);
+    let pod_name = env.required_name("POD_NAME", compat);
+    let pod_ip = env.required_name("POD_IP", compat);
+    let namespace = env.required_name("SYSTEM_NAMESPACE", compat);
     let mut domain = env.text("CLUSTER_DOMAIN");
     if domain.is_empty() {
         domain = domain::from_resolv_conf(resolv_conf);
     }
 
-    let mut config = Config::new(pod_name, read_trust(env, compat), AuthServers::Nowhere);
+    let mut config = Config::new(pod_name, Trust::read(env, compat), AuthServers::Nowhere);
     let callers = env.own("ZEROSCALE_TRUSTED_CALLERS", str::parse);
     config.service_trust = callers.map(|proxies| Trust { proxies, ..config.trust.clone() });
     config.compat = compat;
@@ -178,25 +178,6 @@ pub fn read_settings(env: &mut Env, resolv_conf: &str) -> ProgramSettings {
         settle: env.duration("ZEROSCALE_DRAIN_SETTLE").unwrap_or(SETTLE),
         log: read_log(env),
     }
-}
-
-/// Reads a variable that must be set. Like Knative, strict mode accepts an empty value.
-fn read_required(env: &mut Env, name: &str, compat: Compat) -> String {
-    let text = env.required(name);
-    if compat == Compat::Better && env.raw(name) == Some("") {
-        env.fault(format!("{name}: must not be empty"));
-    }
-    text
-}
-
-/// Reads the two lists of trusted ranges. Strict mode validates them, but trusts everybody.
-///
-/// An unset list also trusts everybody, because Knative sets neither list. Under Knative, the activator's peers are
-/// ingresses, kubelets and controllers.
-fn read_trust(env: &mut Env, compat: Compat) -> Trust {
-    let peers = env.own("ZEROSCALE_TRUSTED_PEERS", str::parse).unwrap_or_else(Ranges::everybody);
-    let proxies = env.own("ZEROSCALE_TRUSTED_PROXIES", str::parse).unwrap_or_else(Ranges::everybody);
-    if compat == Compat::Strict { Trust::everybody() } else { Trust { peers, proxies } }
 }
 
 fn read_probing(env: &mut Env) -> probing::Settings {

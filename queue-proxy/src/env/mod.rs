@@ -18,7 +18,7 @@ pub(crate) use ports::parse_target;
 use crate::config::{Config, QUEUE_DEPTH_PER_SLOT};
 use crate::readiness::Readiness;
 use http_proxy::config::http1::Http1;
-use http_proxy::message::trust::{Ranges, Trust};
+use http_proxy::message::trust::Trust;
 use model::compat::Compat;
 use model::revision::{NO_LIMIT, RevisionId, Timeouts};
 use model::service::DEFAULT_REQUEST_TIMEOUT;
@@ -106,10 +106,10 @@ fn read_tls(env: &mut Env, compat: Compat, exists: impl Fn(&Path) -> bool) -> Op
 }
 
 fn read_config(env: &mut Env, app: SocketAddr, compat: Compat) -> Config {
-    let namespace = read_name(env, "SERVING_NAMESPACE", compat);
-    let revision = read_name(env, "SERVING_REVISION", compat);
-    let pod = read_name(env, "SERVING_POD", compat);
-    let mut config = Config::new(pod, RevisionId::new(namespace, revision), app, read_trust(env, compat));
+    let namespace = env.required_name("SERVING_NAMESPACE", compat);
+    let revision = env.required_name("SERVING_REVISION", compat);
+    let pod = env.required_name("SERVING_POD", compat);
+    let mut config = Config::new(pod, RevisionId::new(namespace, revision), app, Trust::read(env, compat));
     config.compat = compat;
     config.in_pod = true;
     config.full_duplex = env.flag("ENABLE_HTTP_FULL_DUPLEX");
@@ -143,23 +143,6 @@ fn read_config(env: &mut Env, app: SocketAddr, compat: Compat) -> Config {
     config.readiness = read_readiness(env, app, compat);
     config.stats_push = env.own("ZEROSCALE_STATS_ADDR", parse_target);
     config
-}
-
-/// Reads the trusted peers and proxies. Knative's controller sets neither list, so an unset list trusts everybody.
-/// Strict mode checks the lists for errors, but always trusts everybody.
-fn read_trust(env: &mut Env, compat: Compat) -> Trust {
-    let peers = env.own("ZEROSCALE_TRUSTED_PEERS", str::parse).unwrap_or_else(Ranges::everybody);
-    let proxies = env.own("ZEROSCALE_TRUSTED_PROXIES", str::parse).unwrap_or_else(Ranges::everybody);
-    if compat == Compat::Strict { Trust::everybody() } else { Trust { peers, proxies } }
-}
-
-/// Reads a required name. Like Knative, strict mode accepts an empty one.
-fn read_name(env: &mut Env, variable: &str, compat: Compat) -> String {
-    let name = env.required(variable);
-    if compat == Compat::Better && env.raw(variable) == Some("") {
-        env.fault(format!("{variable}: must not be empty"));
-    }
-    name
 }
 
 fn read_app_address(env: &mut Env, compat: Compat) -> SocketAddr {

@@ -3,6 +3,7 @@
 use super::*;
 use crate::readiness::{Check, Probe, Target};
 use http_proxy::config::http1::Http1;
+use http_proxy::message::trust::Ranges;
 use http_proxy::net::tls::{CHECK_EVERY, CHECK_EVERY_STRICT, Version};
 use policy::sidecar::probe::Manner;
 use runtime::config::errors::ConfigErrors;

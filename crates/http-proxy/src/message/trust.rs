@@ -3,6 +3,8 @@
 
 use super::name::Name;
 use super::request::RequestHead;
+use model::compat::Compat;
+use runtime::config::env::Env;
 use std::borrow::Cow;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::str::FromStr;
@@ -114,6 +116,15 @@ pub struct Trust {
 }
 
 impl Trust {
+    /// Reads the two lists. Knative's controller sets neither, so an unset list trusts everybody. Strict mode checks
+    /// the lists for errors, but always trusts everybody.
+    #[doc(hidden)]
+    pub fn read(env: &mut Env, compat: Compat) -> Trust {
+        let peers = env.own("ZEROSCALE_TRUSTED_PEERS", str::parse).unwrap_or_else(Ranges::everybody);
+        let proxies = env.own("ZEROSCALE_TRUSTED_PROXIES", str::parse).unwrap_or_else(Ranges::everybody);
+        if compat == Compat::Strict { Trust::everybody() } else { Trust { peers, proxies } }
+    }
+
     /// Trusts no peer, for the public listener.
     pub fn nobody() -> Trust {
         Trust { peers: Ranges::nobody(), proxies: Ranges::nobody() }

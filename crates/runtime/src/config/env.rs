@@ -186,6 +186,16 @@ impl Env {
         }
     }
 
+    /// Reads a variable that must be set and not empty. Like Knative, strict mode accepts an empty value.
+    #[doc(hidden)]
+    pub fn required_name(&mut self, name: &str, compat: Compat) -> String {
+        let text = self.required(name);
+        if compat == Compat::Better && self.raw(name) == Some("") {
+            self.fault(format!("{name}: must not be empty"));
+        }
+        text
+    }
+
     /// A required integer.
     pub fn required_int(&mut self, name: &str) -> i64 {
         if !self.values.contains_key(name) {
