@@ -191,7 +191,7 @@ fn a_service_overrides_the_flags_of_up_also_where_they_contradict_it() {
 /// Knative's own resolver is the reference for what its annotations mean.
 #[test]
 fn up_reads_knatives_annotations_as_knative_does() {
-    use knative::annotations::{Reachability, Wish, resolve};
+    use knative::annotations::{Reachability, RequestedScaling, resolve};
     let spellings: [(&Setting, &[&str]); 11] = [
         (&settings::METRIC, &["rps", "concurrency"]),
         (&settings::TARGET, &["7", "+7.5", "1e2", "0x1p3"]),
@@ -220,8 +220,12 @@ fn up_reads_knatives_annotations_as_knative_does() {
             }
         }
         let annotations = values.iter().map(|(setting, text)| (setting.annotation.to_owned(), text.clone())).collect();
-        let wish = Wish { annotations: &annotations, container_concurrency: 0, reachability: Reachability::Reachable };
-        let knative = resolve(&wish, &config, std::time::Duration::from_secs(60), model::compat::Compat::Better);
+        let requested = RequestedScaling {
+            annotations: &annotations,
+            container_concurrency: 0,
+            reachability: Reachability::Reachable,
+        };
+        let knative = resolve(&requested, &config, std::time::Duration::from_secs(60), model::compat::Compat::Better);
 
         let ours = up(&values);
         let expected =

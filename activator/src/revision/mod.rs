@@ -260,7 +260,7 @@ impl Revision {
     /// Records whether pods can be started, and refuses the queued requests after a new failure.
     fn fail_queue_if_unstartable(&self, view: &ServiceView) {
         // A failed start matters only while no other pod serves.
-        let failure = if self.pods.is_empty() { view.trouble.as_ref() } else { None };
+        let failure = if self.pods.is_empty() { view.start_failure.as_ref() } else { None };
         if view.ready_pods().next().is_some() {
             // This call ends a series of failed starts.
             self.events.lock().starts.note_ready_pod();

@@ -4,7 +4,7 @@
 
 use http_proxy::message::reason_code::ReasonCode;
 use http_proxy::server::refusal::Refusal;
-use model::world::{Trouble, TroubleKind};
+use model::world::{StartFailure, StartFailureKind};
 use parking_lot::Mutex;
 use policy::admission::admit::Refused;
 use std::sync::Arc;
@@ -24,7 +24,7 @@ pub(crate) struct StartFailures {
 #[derive(Default)]
 struct State {
     /// The failure that the platform currently reports.
-    failure: Option<Trouble>,
+    failure: Option<StartFailure>,
     /// When a start or a trial last failed.
     last_failure: Option<Instant>,
     /// Whether a trial is queued.
@@ -33,7 +33,7 @@ struct State {
 
 impl StartFailures {
     /// Sets the failure, and returns its kind if it is new. The caller must then reject the queue.
-    pub(crate) fn update(&self, failure: Option<&Trouble>) -> Option<TroubleKind> {
+    pub(crate) fn update(&self, failure: Option<&StartFailure>) -> Option<StartFailureKind> {
         let mut state = self.state.lock();
         if state.failure.as_ref() == failure {
             return None;
@@ -86,17 +86,17 @@ impl Drop for Trial {
 }
 
 /// Returns the reason with which the limiter rejects its queue after this kind of failure.
-pub(crate) fn refused(kind: TroubleKind) -> Refused {
+pub(crate) fn refused(kind: StartFailureKind) -> Refused {
     match kind {
-        TroubleKind::StartFailed => Refused::StartFailed,
-        TroubleKind::StartTimeout => Refused::StartTimeout,
+        StartFailureKind::StartFailed => Refused::StartFailed,
+        StartFailureKind::StartTimeout => Refused::StartTimeout,
     }
 }
 
-fn reason(kind: TroubleKind) -> ReasonCode {
+fn reason(kind: StartFailureKind) -> ReasonCode {
     match kind {
-        TroubleKind::StartFailed => ReasonCode::StartFailed,
-        TroubleKind::StartTimeout => ReasonCode::StartTimeout,
+        StartFailureKind::StartFailed => ReasonCode::StartFailed,
+        StartFailureKind::StartTimeout => ReasonCode::StartTimeout,
     }
 }
 
@@ -105,24 +105,24 @@ mod tests {
     use super::*;
     use model::moment::Moment;
 
-    fn failure(text: &str) -> Trouble {
-        Trouble { kind: TroubleKind::StartFailed, text: text.into(), since: Moment::from_unix_millis(0) }
+    fn failure(text: &str) -> StartFailure {
+        StartFailure { kind: StartFailureKind::StartFailed, text: text.into(), since: Moment::from_unix_millis(0) }
     }
 
     #[tokio::test(start_paused = true)]
     async fn one_trial_runs_at_a_time_and_only_a_new_failure_rejects_it() {
-        let troubled = Arc::<StartFailures>::default();
-        assert_eq!(troubled.update(Some(&failure("a"))), Some(TroubleKind::StartFailed));
-        assert!(troubled.trial().is_none(), "just heard");
+        let failures = Arc::<StartFailures>::default();
+        assert_eq!(failures.update(Some(&failure("a"))), Some(StartFailureKind::StartFailed));
+        assert!(failures.trial().is_none(), "just heard");
         tokio::time::advance(TRIAL_AFTER).await;
-        let trial = troubled.trial().unwrap();
-        assert!(troubled.trial().is_none(), "one at a time");
-        assert_eq!(troubled.update(Some(&failure("a"))), None, "the same again is no news");
-        assert_eq!(troubled.update(Some(&failure("b"))), Some(TroubleKind::StartFailed));
+        let trial = failures.trial().unwrap();
+        assert!(failures.trial().is_none(), "one at a time");
+        assert_eq!(failures.update(Some(&failure("a"))), None, "the same again is no news");
+        assert_eq!(failures.update(Some(&failure("b"))), Some(StartFailureKind::StartFailed));
         drop(trial);
-        assert!(troubled.trial().is_none(), "just tried in vain");
+        assert!(failures.trial().is_none(), "just tried in vain");
         tokio::time::advance(TRIAL_AFTER).await;
-        assert!(troubled.trial().is_some());
-        assert_eq!(troubled.update(None), None);
+        assert!(failures.trial().is_some());
+        assert_eq!(failures.update(None), None);
     }
 }

@@ -78,7 +78,7 @@ impl Revision {
             if view.pods.iter().any(|pod| pod.is_starting()) {
                 wake.mark_ordered();
             }
-            if view.trouble.is_some() {
+            if view.start_failure.is_some() {
                 wakes.has_failed = true;
             } else if wakes.has_failed && has_given_up(view) {
                 // The next request begins another wake-up.

@@ -67,6 +67,6 @@ fn revisions_to_wake(activator: &Activator, snapshot: &Snapshot) -> HashSet<Revi
 fn has_ordered_pod(view: &ServiceView) -> bool {
     let has_pod = view.pods.iter().any(|pod| !pod.is_leaving());
     let waits_for_room = view.over_limit > 0;
-    let has_failed = view.trouble.is_some();
+    let has_failed = view.start_failure.is_some();
     has_pod || waits_for_room || has_failed
 }

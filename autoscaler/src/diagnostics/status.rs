@@ -129,7 +129,7 @@ impl RevisionStatus {
             panic_window_seconds: spec.windows.panic.as_secs_f64(),
             excess_burst_capacity: decider.status.excess_burst_capacity,
             no_room: view.over_limit,
-            trouble: view.trouble.as_ref().map(|trouble| trouble.text.to_string()),
+            trouble: view.start_failure.as_ref().map(|failure| failure.text.to_string()),
             dropped_stats: decider.dropped_stats,
             decisions: records.map(|record| decision_status(record, spec, now)).collect(),
         }

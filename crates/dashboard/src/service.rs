@@ -168,7 +168,7 @@ impl Service {
             rate: self.sum(|revision| revision.request_rate),
             decision: self.last_decision(),
             state_in_words: Some(lead.state_in_words()),
-            trouble: self.trouble(),
+            trouble: self.start_failure(),
             crash: self.crash(),
             obstacle: self.revisions.iter().find_map(|revision| revision.obstacle.as_deref()),
             failing_triggers: self.failing_triggers().collect(),
@@ -194,14 +194,15 @@ impl Service {
             ready: self.ready(),
             wanted: self.wanted(),
             usage: self.usage(),
-            error: self.trouble().map(str::to_owned).or(of_crash).or(of_trigger),
+            error: self.start_failure().map(str::to_owned).or(of_crash).or(of_trigger),
             warnings: self.warnings(),
         }
     }
 
     /// The requests of a service that cannot start fail too, which is no news.
     fn warnings(&self) -> Vec<String> {
-        let of_requests = if self.trouble().is_some() { Vec::new() } else { warnings::of_requests(self.outcomes()) };
+        let of_requests =
+            if self.start_failure().is_some() { Vec::new() } else { warnings::of_requests(self.outcomes()) };
         [of_requests, warnings::of_pods(self.lead(), self.outcomes())].concat()
     }
 
@@ -326,7 +327,7 @@ impl Service {
         self.revisions.iter().any(|revision| holds(revision))
     }
 
-    fn trouble(&self) -> Option<&str> {
+    fn start_failure(&self) -> Option<&str> {
         self.revisions.iter().rev().find_map(|revision| revision.status.trouble.as_deref())
     }
 

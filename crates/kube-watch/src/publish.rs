@@ -127,7 +127,7 @@ impl Publisher {
         }
         let stall = scaled.stall(&pods, Timestamp::now());
         let paused = scaled.is_paused_at_zero(&pods);
-        let trouble = match self.reader {
+        let start_failure = match self.reader {
             _ if startup.failure.is_some() => startup.failure,
             Reader::Activator(_) => view::rejection(scaled, &pods, stall),
             Reader::Autoscaler(_) => view::diagnosis(scaled, &pods, stall),
@@ -142,7 +142,7 @@ impl Publisher {
                 Reader::Activator(announcements) => announcements.address_of(&pod.uid),
                 Reader::Autoscaler(_) => None,
             },
-            trouble,
+            start_failure,
             paused,
             needs: match self.reader {
                 Reader::Activator(_) => Arc::default(),

@@ -6,7 +6,7 @@ use crate::cluster::scaled::Scaled;
 use crate::view;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube_api::name::Name;
-use model::world::TroubleKind;
+use model::world::StartFailureKind;
 use policy::scaling::needs::start::{self, Progress};
 use std::cell::RefCell;
 use std::collections::{HashMap, HashSet};
@@ -20,7 +20,7 @@ pub struct Startup {
     /// The dependencies that it waits for.
     pub waiting_for: Vec<Arc<str>>,
     /// Why it has no ready pod, in words that name its dependencies. Callers may read them.
-    pub failure: Option<(TroubleKind, String)>,
+    pub failure: Option<(StartFailureKind, String)>,
     /// A dependency has a starting pod, which may time out without any event.
     pub(crate) may_expire: bool,
     /// A dependency has no ready pod.
@@ -116,7 +116,7 @@ fn dependency_progress(
 
 fn progress(cluster: &Cluster, scaled: &Scaled, pods: &[Arc<PodInfo>]) -> Progress {
     let stall = scaled.stall(pods, Timestamp::now());
-    let paused = scaled.is_paused_at_zero(pods).then(|| (TroubleKind::StartFailed, "it is paused".to_owned()));
+    let paused = scaled.is_paused_at_zero(pods).then(|| (StartFailureKind::StartFailed, "it is paused".to_owned()));
     Progress {
         name: scaled.name.name.clone(),
         needs: cluster.links(&scaled.name).needs.clone(),

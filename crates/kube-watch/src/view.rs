@@ -13,7 +13,7 @@ use model::doze::Doze;
 use model::duration;
 use model::moment::Moment;
 use model::service::{AdditionalPort, Dependency, OwnPort, Pod, PodState, ServiceView};
-use model::world::{Network, Path, Trouble, TroubleKind};
+use model::world::{Network, Path, StartFailure, StartFailureKind};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,7 +28,7 @@ const MISSING_POD: &str = "(replacement)";
 #[derive(Debug, PartialEq, Eq)]
 pub enum Stall {
     /// Held requests are rejected.
-    Failed(TroubleKind, String),
+    Failed(StartFailureKind, String),
     /// Held requests keep waiting, since a node may be booting.
     Unschedulable(String),
 }
@@ -47,10 +47,10 @@ pub fn stall(pods: &[Arc<PodInfo>], start_timeout: Duration, is_sidecar_proven: 
             && !is_suspect
             && let Some(failure) = &pod.failure
         {
-            Some(Stall::Failed(TroubleKind::StartFailed, failure.clone()))
+            Some(Stall::Failed(StartFailureKind::StartFailed, failure.clone()))
         } else {
             let text = || format!("no pod became ready within {}", duration::text(start_timeout));
-            (overdue && !pod.was_ready).then(|| Stall::Failed(TroubleKind::StartTimeout, text()))
+            (overdue && !pod.was_ready).then(|| Stall::Failed(StartFailureKind::StartTimeout, text()))
         }
     };
     let stalls: Vec<Stall> = pods.iter().filter(|pod| !pod.terminating).map(of_pod).collect::<Option<_>>()?;
@@ -58,25 +58,36 @@ pub fn stall(pods: &[Arc<PodInfo>], start_timeout: Duration, is_sidecar_proven: 
 }
 
 /// What `why` and the dashboard show of a service that does not serve.
-pub(crate) fn diagnosis(scaled: &Scaled, pods: &[Arc<PodInfo>], stall: Option<Stall>) -> Option<(TroubleKind, String)> {
+pub(crate) fn diagnosis(
+    scaled: &Scaled,
+    pods: &[Arc<PodInfo>],
+    stall: Option<Stall>,
+) -> Option<(StartFailureKind, String)> {
     match stall {
-        _ if scaled.is_paused_at_zero(pods) => Some((TroubleKind::StartFailed, "the service is paused".to_owned())),
+        _ if scaled.is_paused_at_zero(pods) => {
+            Some((StartFailureKind::StartFailed, "the service is paused".to_owned()))
+        }
         Some(Stall::Failed(kind, text)) => Some((kind, text)),
-        Some(Stall::Unschedulable(text)) => Some((TroubleKind::StartTimeout, text)),
-        None => scaled.failure.as_ref().map(|failure| (TroubleKind::StartFailed, failure.message.clone())),
+        Some(Stall::Unschedulable(text)) => Some((StartFailureKind::StartTimeout, text)),
+        None => scaled.failure.as_ref().map(|failure| (StartFailureKind::StartFailed, failure.message.clone())),
     }
 }
 
 /// Why an activator rejects held requests. Callers read the text, so it leaves out the API server's messages.
-pub(crate) fn rejection(scaled: &Scaled, pods: &[Arc<PodInfo>], stall: Option<Stall>) -> Option<(TroubleKind, String)> {
+pub(crate) fn rejection(
+    scaled: &Scaled,
+    pods: &[Arc<PodInfo>],
+    stall: Option<Stall>,
+) -> Option<(StartFailureKind, String)> {
     if let Some(Stall::Failed(kind, text)) = stall {
         return Some((kind, text));
     }
     let is_final = scaled.failure.as_ref().is_some_and(|condition| {
         condition.reason == Reason::ReplicaFailure && condition.status == ConditionStatus::False
     });
-    (is_final && pods.iter().all(|pod| pod.terminating))
-        .then(|| (TroubleKind::StartFailed, "no pod can be created; the ScaledService's status says why".to_owned()))
+    (is_final && pods.iter().all(|pod| pod.terminating)).then(|| {
+        (StartFailureKind::StartFailed, "no pod can be created; the ScaledService's status says why".to_owned())
+    })
 }
 
 /// What a view is made from.
@@ -87,7 +98,7 @@ pub struct Inputs<'a> {
     pub activators: &'a [Arc<PodInfo>],
     /// The address from which a pod has announced its readiness.
     pub announced: &'a dyn Fn(&PodInfo) -> Option<IpAddr>,
-    pub trouble: Option<(TroubleKind, String)>,
+    pub start_failure: Option<(StartFailureKind, String)>,
     pub paused: bool,
     pub needs: Arc<[Dependency]>,
     pub held_by: Option<Arc<str>>,
@@ -110,15 +121,16 @@ impl Inputs<'_> {
         } else {
             Path::Direct
         };
-        let known = previous.and_then(|previous| previous.trouble.as_ref());
-        let trouble = self.trouble.as_ref().map(|(kind, text)| Trouble::after(known, *kind, text.as_str(), now));
+        let known = previous.and_then(|previous| previous.start_failure.as_ref());
+        let start_failure =
+            self.start_failure.as_ref().map(|(kind, text)| StartFailure::after(known, *kind, text.as_str(), now));
         let activators = self.activators.iter().filter_map(|pod| Some(pod.ips.first()?.to_string().into())).collect();
         ServiceView {
             spec: previous.map(|view| view.spec.clone()).filter(|old| **old == spec).unwrap_or_else(|| Arc::new(spec)),
             pods: self.pods.iter().map(|pod| self.pod(pod, previous, now)).chain(self.missing(previous, now)).collect(),
             path,
             path_since: previous.filter(|previous| previous.path == path).map_or(now, |previous| previous.path_since),
-            trouble,
+            start_failure,
             over_limit: 0,
             profile: self.scaled.profile,
             network: Network { activators, ..Network::default() },

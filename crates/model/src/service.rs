@@ -8,7 +8,7 @@ use crate::doze::Doze;
 use crate::moment::Moment;
 use crate::profile::Profile;
 use crate::revision::{Aggregation, Bounds, NO_LIMIT, RevisionId, ScaleSpec, Timeouts, WindowSpec};
-use crate::world::{Network, Path, PodName, Protocol, Routes, Trouble};
+use crate::world::{Network, Path, PodName, Protocol, Routes, StartFailure};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
@@ -173,7 +173,7 @@ pub struct ServiceView {
     /// When `path` last changed.
     pub path_since: Moment,
     /// The start failure, while pods cannot be started.
-    pub trouble: Option<Trouble>,
+    pub start_failure: Option<StartFailure>,
     /// The number of pods that are ordered but not started, because of `--max-pods`.
     pub over_limit: u32,
     pub network: Network,
@@ -204,7 +204,7 @@ impl ServiceView {
             pods: Vec::new(),
             path: Path::Activator,
             path_since: now,
-            trouble: None,
+            start_failure: None,
             over_limit: 0,
             network: Network::default(),
             port: None,

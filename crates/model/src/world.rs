@@ -38,28 +38,33 @@ pub enum Path {
 
 /// A start failure: why a revision's pods cannot be started.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Trouble {
-    pub kind: TroubleKind,
+pub struct StartFailure {
+    pub kind: StartFailureKind,
     /// One sentence for users: what was tried and what happened.
     pub text: Arc<str>,
     /// When the failure began.
     pub since: Moment,
 }
 
-impl Trouble {
+impl StartFailure {
     /// Creates a failure that began `now`, or when `previous` began if both are of the same kind.
     #[doc(hidden)]
-    pub fn after(previous: Option<&Trouble>, kind: TroubleKind, text: impl Into<Arc<str>>, now: Moment) -> Trouble {
+    pub fn after(
+        previous: Option<&StartFailure>,
+        kind: StartFailureKind,
+        text: impl Into<Arc<str>>,
+        now: Moment,
+    ) -> StartFailure {
         let since = match previous {
             Some(previous) if previous.kind == kind => previous.since,
             _ => now,
         };
-        Trouble { kind, text: text.into(), since }
+        StartFailure { kind, text: text.into(), since }
     }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TroubleKind {
+pub enum StartFailureKind {
     /// The command could not be run, or exited several times in a row.
     StartFailed,
     /// The readiness probe did not pass within the start timeout.

@@ -37,7 +37,7 @@ pub mod scrape {
 }
 
 pub mod target {
-    pub use http_proxy::message::convert::AsItCame;
+    pub use http_proxy::message::convert::RawTarget as AsItCame;
     pub use http_proxy::released::target::{host_of, in_version, to_app, to_host, to_pod};
 }
 

@@ -3,7 +3,7 @@
 use crate::resolve::{self, Content};
 use model::moment::Moment;
 use model::service::{Pod, ServiceView, Snapshot};
-use model::world::Trouble;
+use model::world::StartFailure;
 use std::sync::Arc;
 
 /// The last snapshot.
@@ -44,8 +44,8 @@ fn view(parsed: resolve::View, before: Option<&Arc<ServiceView>>, now: Moment) -
         let since = before.and_then(|before| before.pods.iter().find(same)).map_or(now, |known| known.since);
         Pod { start_took: pod.start_took, ..Pod::new(pod.name, pod.address, pod.state, since) }
     });
-    let known = before.and_then(|before| before.trouble.as_ref());
-    let trouble = parsed.trouble.map(|(kind, text)| Trouble::after(known, kind, text, now));
+    let known = before.and_then(|before| before.start_failure.as_ref());
+    let start_failure = parsed.start_failure.map(|(kind, text)| StartFailure::after(known, kind, text, now));
     ServiceView {
         pods: pods.collect(),
         spec: match before {
@@ -54,7 +54,7 @@ fn view(parsed: resolve::View, before: Option<&Arc<ServiceView>>, now: Moment) -
         },
         path: parsed.path,
         path_since: before.filter(|before| before.path == parsed.path).map_or(now, |before| before.path_since),
-        trouble,
+        start_failure,
         over_limit: parsed.without_room,
         network: parsed.network,
         port: None,

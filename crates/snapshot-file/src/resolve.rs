@@ -5,7 +5,7 @@ use model::duration;
 use model::revision::{NO_LIMIT, RevisionId};
 use model::service::{PodState, ServiceSpec};
 use model::settings::{self, CONCURRENCY, Given, Kind, Platform, Setting};
-use model::world::{Network, Path, Routes, TroubleKind};
+use model::world::{Network, Path, Routes, StartFailureKind};
 use routes::service::ServiceRules;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,7 +32,7 @@ pub(super) struct View {
     pub(super) spec: ServiceSpec,
     pub(super) pods: Vec<Pod>,
     pub(super) path: Path,
-    pub(super) trouble: Option<(TroubleKind, Arc<str>)>,
+    pub(super) start_failure: Option<(StartFailureKind, Arc<str>)>,
     pub(super) without_room: u32,
     pub(super) network: Network,
 }
@@ -127,12 +127,12 @@ fn view(revision: schema::Revision, id: &RevisionId, defaults: &Given, faults: &
             schema::Path::Activator => Path::Activator,
             schema::Path::Direct => Path::Direct,
         },
-        trouble: revision.trouble.map(|trouble| {
-            let kind = match trouble.reason {
-                schema::TroubleReason::StartFailed => TroubleKind::StartFailed,
-                schema::TroubleReason::StartTimeout => TroubleKind::StartTimeout,
+        start_failure: revision.trouble.map(|failure| {
+            let kind = match failure.reason {
+                schema::TroubleReason::StartFailed => StartFailureKind::StartFailed,
+                schema::TroubleReason::StartTimeout => StartFailureKind::StartTimeout,
             };
-            (kind, trouble.text.into())
+            (kind, failure.text.into())
         }),
         without_room: revision.without_room,
         network,

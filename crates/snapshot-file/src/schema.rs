@@ -38,7 +38,7 @@ pub(super) struct Revision {
     pub(super) timeouts: Section,
     #[serde(default, deserialize_with = "or_default")]
     pub(super) scale: Section,
-    pub(super) trouble: Option<Trouble>,
+    pub(super) trouble: Option<StartFailure>,
     #[serde(default, deserialize_with = "or_default")]
     pub(super) without_room: u32,
     pub(super) private_service: Option<Address>,
@@ -68,7 +68,7 @@ pub(super) enum Path {
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
-pub(super) struct Trouble {
+pub(super) struct StartFailure {
     pub(super) reason: TroubleReason,
     pub(super) text: String,
 }

@@ -8,7 +8,7 @@ use crate::launch::Launched;
 use crate::obstacle::Obstacle;
 use crate::pod::{Failure, PodEvent, PodTask, RunEnd};
 use crate::workload::Workload;
-use model::world::TroubleKind;
+use model::world::StartFailureKind;
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -67,7 +67,7 @@ fn timed_out(pod: &PodTask, launched: &Launched, step: &str) -> RunEnd {
     let limit = pod.app.start_timeout;
     let hint = describe::timeout_hint(&pod.app);
     let text = format!("after {limit:?}, `{}` has yet to {step}{hint}{}", launched.command, launched.output_suffix());
-    RunEnd::Failed(Failure::new(TroubleKind::StartTimeout, text))
+    RunEnd::Failed(Failure::new(StartFailureKind::StartTimeout, text))
 }
 
 /// Makes a ready pod unready while its container is paused, so that new requests are held. `address` is the pod's.

@@ -19,7 +19,7 @@ use crate::{Shared, await_container, describe, doze, exposure, health, worker};
 use model::doze::Doze;
 use model::revision::RevisionId;
 use model::service::ServiceSpec;
-use model::world::{PodName, TroubleKind};
+use model::world::{PodName, StartFailureKind};
 use parking_lot::Mutex;
 use runtime::host_limit::HostLimit;
 use runtime::net::peer::listener;
@@ -64,14 +64,14 @@ pub(super) struct Report {
 /// A failed start, with a message for users.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Failure {
-    pub(super) kind: TroubleKind,
+    pub(super) kind: StartFailureKind,
     pub(super) text: String,
     /// The limit of the host that caused the failure, if one did.
     pub(super) limit: Option<HostLimit>,
 }
 
 impl Failure {
-    pub(super) fn new(kind: TroubleKind, text: String) -> Failure {
+    pub(super) fn new(kind: StartFailureKind, text: String) -> Failure {
         Failure { kind, text, limit: None }
     }
 
@@ -79,7 +79,7 @@ impl Failure {
     fn to_start(what: &str, error: &io::Error) -> Failure {
         let limit = HostLimit::of(error);
         let cause = limit.map_or_else(|| error.to_string(), |limit| limit.text().to_owned());
-        Failure { kind: TroubleKind::StartFailed, text: format!("cannot start {what}: {cause}"), limit }
+        Failure { kind: StartFailureKind::StartFailed, text: format!("cannot start {what}: {cause}"), limit }
     }
 }
 
@@ -388,7 +388,7 @@ impl PodTask {
             biased;
             end = launched.process.ended() => RunEnd::Ended(end),
             () = drain::stop_requested(&mut desired) => RunEnd::Stop,
-            _ = &mut sidecar.ended => RunEnd::Failed(Failure::new(TroubleKind::StartFailed, format!("the sidecar of pod {} stopped unexpectedly", self.name))),
+            _ = &mut sidecar.ended => RunEnd::Failed(Failure::new(StartFailureKind::StartFailed, format!("the sidecar of pod {} stopped unexpectedly", self.name))),
             never = watching => match never {},
             never = dozing => match never {},
             never = pausing => match never {},
@@ -397,7 +397,7 @@ impl PodTask {
     }
 
     async fn crashed(&mut self, mut launched: Launched, end: End, was_ready: bool) {
-        let kind = TroubleKind::StartFailed;
+        let kind = StartFailureKind::StartFailed;
         let exit = match end {
             End::Failed(cause) => return self.failed(Failure::new(kind, launched.cannot_run(&cause))).await,
             End::AtLimit(limit) => {
@@ -453,7 +453,7 @@ impl PodTask {
         self.failed_starts = if was_ready { 0 } else { self.failed_starts.saturating_add(1) };
         if self.failed_starts >= CRASHES_MAX {
             let text = format!("{text} ({} times in a row)", self.failed_starts);
-            self.report(PodEvent::Failed(Failure::new(TroubleKind::StartFailed, text))).await;
+            self.report(PodEvent::Failed(Failure::new(StartFailureKind::StartFailed, text))).await;
         }
     }
 

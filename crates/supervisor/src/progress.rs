@@ -7,7 +7,7 @@ use crate::obstacle::{Obstacle, SHOWN_AFTER};
 use crate::pod::{Failure, PodTask};
 use crate::probe::Miss;
 use crate::{describe, listeners};
-use model::world::TroubleKind;
+use model::world::StartFailureKind;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -74,7 +74,7 @@ impl Progress {
             true => describe::port_hint(app, port, &Tree::of(launched.process.pid()).listeners()),
             false => describe::timeout_hint(app),
         };
-        Failure::new(TroubleKind::StartTimeout, text + &hint + &launched.output_suffix())
+        Failure::new(StartFailureKind::StartTimeout, text + &hint + &launched.output_suffix())
     }
 
     /// The probe that has to pass next.

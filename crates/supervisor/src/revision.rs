@@ -7,7 +7,7 @@ use crate::pod::{Failure, PodEvent};
 use http_proxy::message::secret::Secret;
 use model::moment::Moment;
 use model::service::{Pod, PodState, ServiceView};
-use model::world::{Path, PodName, Trouble, TroubleKind};
+use model::world::{Path, PodName, StartFailure, StartFailureKind};
 use policy::scaling::needs::start::Progress;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -35,8 +35,8 @@ pub(super) struct Revision {
     pub(super) is_blocked: bool,
     /// Its first pod waits for a dependency.
     pub(super) is_waiting: bool,
-    /// Why it has no ready pod, in words that name its dependencies. It replaces `trouble` in the view.
-    pub(super) failure_with_needs: Option<(TroubleKind, String)>,
+    /// Why it has no ready pod, in words that name its dependencies. It replaces `start_failure` in the view.
+    pub(super) failure_with_needs: Option<(StartFailureKind, String)>,
     /// Its app has exited with 0, so the missing pod waits for a request.
     pub(super) is_resting: bool,
     /// Orders cannot start pods.
@@ -51,7 +51,7 @@ pub(super) struct Revision {
     restarts: Vec<Reply>,
     path: Path,
     path_since: Moment,
-    trouble: Option<Trouble>,
+    start_failure: Option<StartFailure>,
     pods: Vec<Entry>,
     view: Arc<ServiceView>,
 }
@@ -88,7 +88,7 @@ impl Revision {
             restarts: Vec::new(),
             path: Path::Activator,
             path_since: now,
-            trouble: None,
+            start_failure: None,
             pods: Vec::new(),
             view: Arc::new(ServiceView::new(app.spec.clone(), now)),
             app,
@@ -130,7 +130,7 @@ impl Revision {
     }
 
     pub(super) fn has_failed(&self) -> bool {
-        self.trouble.is_some()
+        self.start_failure.is_some()
     }
 
     pub(super) fn progress(&self) -> Progress {
@@ -139,7 +139,7 @@ impl Revision {
             needs: self.app.needs.clone(),
             has_started: self.pods.iter().any(|entry| !entry.pod.is_leaving()),
             is_ready: self.pods.iter().any(|entry| entry.pod.takes_requests()),
-            failure: self.trouble.as_ref().map(|trouble| (trouble.kind, trouble.text.to_string())),
+            failure: self.start_failure.as_ref().map(|failure| (failure.kind, failure.text.to_string())),
         }
     }
 
@@ -220,7 +220,7 @@ impl Revision {
         self.ordered = ordered;
         self.wanted = if self.pinned.is_some() { ordered.min(1) } else { ordered };
         if ordered == 0 {
-            self.trouble = None;
+            self.start_failure = None;
             self.is_resting = false;
         }
     }
@@ -326,7 +326,7 @@ impl Revision {
                 entry.pod.start_took = Some(start_took);
                 entry.failed_at = None;
                 entry.enter(PodState::Ready, now);
-                self.trouble = None;
+                self.start_failure = None;
             }
             PodEvent::Pinned(port) => self.pin(port, name, now),
             PodEvent::Doze(doze) => entry.pod.doze = doze,
@@ -367,20 +367,20 @@ impl Revision {
             return;
         }
         let Failure { kind, text, .. } = failure;
-        self.trouble = Some(Trouble::after(self.trouble.as_ref(), kind, &*text, now));
+        self.start_failure = Some(StartFailure::after(self.start_failure.as_ref(), kind, &*text, now));
     }
 
     /// Returns the current view, and whether it changed.
     pub(super) fn refresh_view(&mut self, now: Moment) -> (&Arc<ServiceView>, bool) {
-        let previous = self.view.trouble.as_ref();
+        let previous = self.view.start_failure.as_ref();
         let with_needs =
-            self.failure_with_needs.as_ref().map(|(kind, text)| Trouble::after(previous, *kind, &**text, now));
+            self.failure_with_needs.as_ref().map(|(kind, text)| StartFailure::after(previous, *kind, &**text, now));
         // Whatever the autoscaler orders for a revision that is replaced or paused, it will not run.
         let may_run = self.takes_orders() || !self.pods.is_empty();
         let view = ServiceView {
             pods: self.pods.iter().map(|entry| entry.pod.clone()).collect(),
             path: self.path,
-            trouble: with_needs.or_else(|| self.trouble.clone()),
+            start_failure: with_needs.or_else(|| self.start_failure.clone()),
             needs: if may_run { self.app.needs.clone() } else { Arc::default() },
             is_kept_awake: self.ordered > 0 && (self.is_kept || self.is_waiting && !self.has_had_order),
             held_by: None,

@@ -12,7 +12,7 @@ use crate::probe::{Miss, Probe};
 use crate::readiness::EXEC_INTERVAL;
 use crate::revision::NO_ADDRESS;
 use crate::{await_container, describe, drain, exposure};
-use model::world::TroubleKind;
+use model::world::StartFailureKind;
 use std::convert::Infallible;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::OnceLock;
@@ -86,7 +86,7 @@ async fn until_passed(pod: &PodTask, probe: &WorkerProbe, exec: &Exec, pid: Opti
         has_missed = true;
         if began.elapsed() >= limit {
             let text = format!("did not {expected} within {limit:?}: {miss}{}", describe::timeout_hint(&pod.app));
-            return Err(Failure::new(TroubleKind::StartTimeout, text));
+            return Err(Failure::new(StartFailureKind::StartTimeout, text));
         }
         if began.elapsed() >= SHOWN_AFTER {
             obstacle.set(format!("it has yet to {expected}: {miss}"));
@@ -107,7 +107,7 @@ async fn until_passed(pod: &PodTask, probe: &WorkerProbe, exec: &Exec, pid: Opti
 async fn check_owner(pod: &PodTask, port: u16, pid: u32) -> Result<(), Failure> {
     for ip in [IpAddr::from(Ipv4Addr::LOCALHOST), Ipv6Addr::LOCALHOST.into()] {
         if let Err(cause) = Owner::new(pod.name.clone(), pid).check((ip, port).into()).await {
-            return Err(Failure::new(TroubleKind::StartFailed, format!("cannot serve: {cause}")));
+            return Err(Failure::new(StartFailureKind::StartFailed, format!("cannot serve: {cause}")));
         }
     }
     Ok(())

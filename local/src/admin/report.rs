@@ -126,7 +126,7 @@ impl Source {
             }
         });
         let mut overview = self.overview.borrow().clone();
-        overview.errors.extend(self.state.trouble());
+        overview.errors.extend(self.state.error());
         Instance {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             pid: std::process::id(),

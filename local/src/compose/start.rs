@@ -155,10 +155,10 @@ impl Lifecycle {
             if is_due {
                 self.shared.claims.await_job(&container.project, service);
             }
-            match &view.trouble {
+            match &view.start_failure {
                 Some(_) if container.optional.contains(service) => {}
-                Some(trouble) => {
-                    let text = format!("it needs {}, which cannot start: {}", app.spec.service, trouble.text);
+                Some(failure) => {
+                    let text = format!("it needs {}, which cannot start: {}", app.spec.service, failure.text);
                     return Err(Error::Refused(text).into());
                 }
                 None if is_due || view.ready_pods().next().is_none() => {

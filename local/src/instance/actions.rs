@@ -226,7 +226,7 @@ impl Actions {
     /// Reports a little load until a pod is ready, so that the autoscaler keeps the pod as after a request.
     async fn wake(&self, id: &RevisionId) -> Result<(), String> {
         let mut snapshots = self.snapshots.clone();
-        let is_settled = |view: &Arc<ServiceView>| view.trouble.is_some() || view.ready_pods().next().is_some();
+        let is_settled = |view: &Arc<ServiceView>| view.start_failure.is_some() || view.ready_pods().next().is_some();
         self.pods.resume(id).await?;
         loop {
             // A worker has no load, and gets its pod from a hold.
@@ -241,7 +241,7 @@ impl Actions {
                 Err(_) => {}
             }
         }
-        self.view(id)?.trouble.as_ref().map_or(Ok(()), |trouble| Err(trouble.text.to_string()))
+        self.view(id)?.start_failure.as_ref().map_or(Ok(()), |failure| Err(failure.text.to_string()))
     }
 
     fn poke(&self, id: &RevisionId) {

@@ -13,7 +13,7 @@ use std::time::Duration;
 const CHECK_EVERY: Duration = Duration::from_secs(1);
 
 fn is_failing(view: &ServiceView) -> bool {
-    view.trouble.is_some() && view.ready_pods().next().is_none()
+    view.start_failure.is_some() && view.ready_pods().next().is_none()
 }
 
 fn is_wanted_by_nobody(report: &RevisionReport, view: &ServiceView) -> bool {

@@ -162,7 +162,7 @@ fn candidates(actions: &Actions, demand: &Demand<'_>) -> Vec<Candidate> {
     for load in actions.activator.load() {
         let id = &load.revision;
         let Some(view) = snapshot.revisions.get(id) else { continue };
-        let is_failing = view.trouble.is_some();
+        let is_failing = view.start_failure.is_some();
         let counts = |pod: &Pod| if is_failing { !pod.is_leaving() } else { pod.takes_requests() };
         // Nothing shows whether a worker has a job.
         let is_worker = actions.pods.app(id).is_none_or(|app| app.worker);

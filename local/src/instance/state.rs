@@ -32,7 +32,7 @@ const SAVE_AGAIN: Duration = Duration::from_secs(1);
 pub(crate) struct State {
     folder: Option<Arc<Mutex<Folder>>>,
     /// Why the last save has failed.
-    trouble: watch::Sender<Option<String>>,
+    error: watch::Sender<Option<String>>,
 }
 
 #[derive(Debug)]
@@ -74,7 +74,7 @@ impl State {
                 warn!(directory = %folder.path.display(), %error, "no state will survive a restart (--state-dir)");
                 return state;
             }
-            Err(error) => state.set_trouble(Some(folder.describe(&error))),
+            Err(error) => state.set_error(Some(folder.describe(&error))),
             Ok(()) => {}
         }
         State { folder: Some(Arc::new(Mutex::new(folder))), ..state }
@@ -90,13 +90,13 @@ impl State {
     }
 
     /// Why the state is not saved at present.
-    pub(crate) fn trouble(&self) -> Option<String> {
-        self.trouble.borrow().clone()
+    pub(crate) fn error(&self) -> Option<String> {
+        self.error.borrow().clone()
     }
 
-    fn set_trouble(&self, trouble: Option<String>) {
-        match (self.trouble.send_replace(trouble.clone()), trouble) {
-            (None, Some(trouble)) => error!("{trouble}; trying again"),
+    fn set_error(&self, error: Option<String>) {
+        match (self.error.send_replace(error.clone()), error) {
+            (None, Some(error)) => error!("{error}; trying again"),
             (Some(_), None) => info!("the history and the revisions are saved again"),
             _ => {}
         }
@@ -110,7 +110,7 @@ impl State {
             save(&mut folder).map_err(|error| folder.describe(&error))
         });
         let saved = saved.await.unwrap_or_else(|error| Err(error.to_string()));
-        saved.map_err(|trouble| self.set_trouble(Some(trouble))).is_ok()
+        saved.map_err(|error| self.set_error(Some(error))).is_ok()
     }
 
     /// Content that has not changed is only kept, in case the file is lost.
@@ -138,16 +138,16 @@ impl State {
             folder.archive.save(&autoscaler, is_last)
         };
         if self.save(save).await {
-            self.set_trouble(None);
+            self.set_error(None);
         }
     }
 
     pub(super) async fn keep(&self, autoscaler: &Autoscaler) -> Infallible {
-        let mut trouble = self.trouble.subscribe();
+        let mut error = self.error.subscribe();
         let mut pause = SAVE_AGAIN;
         loop {
-            let has_trouble = timeout(SAVE_EVERY, trouble.wait_for(Option::is_some)).await.is_ok();
-            if has_trouble {
+            let has_error = timeout(SAVE_EVERY, error.wait_for(Option::is_some)).await.is_ok();
+            if has_error {
                 sleep(pause).await;
             }
             let began = Instant::now();

@@ -1,6 +1,6 @@
 //! `autoscaler/scale_to_zero`: the scaler's verdict, one moment a row.
 
-use super::config::{config, texts, wish};
+use super::config::{config, requested, texts};
 use super::reconcile::condition;
 use super::row::{Verdict, at, int, part, path, same};
 use knative::annotations::resolve;
@@ -12,9 +12,9 @@ use std::time::Duration;
 
 pub(super) fn judge(row: &Value, mode: Compat) -> Verdict {
     let annotations = texts(&row["annotations"])?;
-    let wish = wish(&annotations, &Value::Null, &row["reachability"])?;
+    let requested = requested(&annotations, &Value::Null, &row["reachability"])?;
     let deadline = Duration::from_secs(part(&row["progress_deadline_s"])?);
-    let resolved = resolve(&wish, &config(&row["config"], mode)?, deadline, mode);
+    let resolved = resolve(&requested, &config(&row["config"], mode)?, deadline, mode);
     let input = ZeroInput {
         desired: part(&row["desired_in"])?,
         excess_burst_capacity: 0,

@@ -2,7 +2,7 @@
 
 use model::compat::Compat;
 use model::service::PodState;
-use model::world::{Path, Trouble, TroubleKind};
+use model::world::{Path, StartFailure, StartFailureKind};
 use runtime::net::fds::Budget;
 use std::time::Duration;
 use tests::support::wire::frames;
@@ -137,8 +137,8 @@ async fn held_bodies_are_bounded_per_revision() {
     assert!(timeout(Duration::from_millis(50), tokio::io::AsyncReadExt::read(&mut first, &mut [0])).await.is_err());
 }
 
-fn trouble(text: &str) -> Option<Trouble> {
-    Some(Trouble { kind: TroubleKind::StartFailed, text: text.into(), since: fixtures::EPOCH })
+fn start_failure(text: &str) -> Option<StartFailure> {
+    Some(StartFailure { kind: StartFailureKind::StartFailed, text: text.into(), since: fixtures::EPOCH })
 }
 
 #[tokio::test(start_paused = true)]
@@ -146,7 +146,7 @@ async fn while_starts_fail_one_request_at_a_time_tries_again() {
     pace_clock();
     let (app, pod) = TestSidecar::gated(1).await;
     let activator = TestActivator::start(1).await;
-    activator.publish(&[], Path::Activator, trouble("first")).await;
+    activator.publish(&[], Path::Activator, start_failure("first")).await;
     let local = GET.replace("shop.example", "localhost");
     let refused = async |text: &str| {
         let response = read_until(&mut send(activator.address, &local).await, text).await;
@@ -170,9 +170,9 @@ async fn while_starts_fail_one_request_at_a_time_tries_again() {
     let mut held = try_again().await;
     assert_eq!(activator.held(), 1);
     refused("first").await;
-    activator.publish(&[("p", pod.address, PodState::Starting)], Path::Activator, trouble("first")).await;
+    activator.publish(&[("p", pod.address, PodState::Starting)], Path::Activator, start_failure("first")).await;
     assert_eq!(activator.held(), 1, "the same again is no news");
-    activator.publish(&[], Path::Activator, trouble("second")).await;
+    activator.publish(&[], Path::Activator, start_failure("second")).await;
     assert!(read_until(&mut held, "second").await.starts_with("HTTP/1.1 503"));
     refused("second").await;
     let mut held = try_again().await;

@@ -2,7 +2,7 @@
 //! and apps behind it.
 
 use model::service::PodState;
-use model::world::{Path, Trouble, TroubleKind};
+use model::world::{Path, StartFailure, StartFailureKind};
 use std::time::Duration;
 use tests::support::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -138,9 +138,12 @@ async fn a_failed_start_rejects_held_and_new_requests_until_a_pod_is_ready() {
     let local = "GET / HTTP/1.1\r\nhost: localhost\r\n\r\n";
     let mut waiting = send(activator.address, local).await;
     until("it waits", || activator.held() == 1).await;
-    let trouble =
-        Trouble { kind: TroubleKind::StartFailed, text: "no such command: nosuch".into(), since: fixtures::EPOCH };
-    activator.publish(&[], Path::Activator, Some(trouble)).await;
+    let start_failure = StartFailure {
+        kind: StartFailureKind::StartFailed,
+        text: "no such command: nosuch".into(),
+        since: fixtures::EPOCH,
+    };
+    activator.publish(&[], Path::Activator, Some(start_failure)).await;
     let later = &mut send(activator.address, local).await;
     for client in [&mut waiting, later] {
         let response = read_until(client, "nosuch").await;

@@ -226,7 +226,7 @@ impl Inquiry {
             starting: starting(view),
             terminating: view.count(Pod::is_leaving),
             no_room: view.over_limit,
-            trouble: view.trouble.as_ref().map(|trouble| trouble.text.to_string()),
+            trouble: view.start_failure.as_ref().map(|failure| failure.text.to_string()),
             activity: activity_name(activity.active()).to_owned(),
             activity_since: wall_seconds(activity.since()),
             floor: scheduled_minimum_at(now),

@@ -14,7 +14,7 @@ struct Facts<'a> {
     wanted: u32,
     has_ready_pod: bool,
     has_starting_pod: bool,
-    has_trouble: bool,
+    has_start_failure: bool,
     has_obstacle: bool,
     has_no_room: bool,
     is_dozing: bool,
@@ -39,7 +39,7 @@ pub(super) fn sentence(explanation: &Explanation) -> String {
         wanted,
         has_ready_pod: inputs.ready > 0,
         has_starting_pod: inputs.starting > 0,
-        has_trouble: inputs.trouble.is_some(),
+        has_start_failure: inputs.trouble.is_some(),
         has_obstacle: explanation.obstacle.is_some(),
         has_no_room: inputs.no_room > 0,
         is_dozing: explanation.doze.is_some(),
@@ -62,7 +62,7 @@ impl RevisionReport {
             wanted: status.wanted.unwrap_or(0),
             has_ready_pod: status.ready > 0,
             has_starting_pod: status.pods.iter().any(|pod| pod.phase == "starting"),
-            has_trouble: status.trouble.is_some(),
+            has_start_failure: status.trouble.is_some(),
             has_obstacle: false,
             has_no_room: status.no_room > 0,
             is_dozing: self.doze().is_some(),
@@ -84,7 +84,7 @@ impl Facts<'_> {
     /// Says why no pod is ready.
     fn state_without_ready_pods(&self) -> String {
         let waiting_for = self.needs.map(|needs| needs.waiting_for.join(", ")).unwrap_or_default();
-        if self.has_trouble {
+        if self.has_start_failure {
             "cannot start; the error is below".to_owned()
         } else if !waiting_for.is_empty() {
             format!("is waking, and waits for {waiting_for}")

@@ -1,6 +1,7 @@
 //! Checks each forecast by feeding the autoscaler the load that it names.
 
 use crate::diagnostics::why::{Refused, Why};
+use crate::scaler::journal::Extent;
 use crate::{Autoscaler, Config};
 use model::moment::Moment;
 use model::revision::{Bounds, Metric, RevisionId, ScaleSpec};
@@ -262,14 +263,14 @@ fn a_past_time_gets_the_decision_then_in_effect() {
 fn the_history_survives_a_restart() {
     let rig = Rig::fed(&spec(0, Metric::Concurrency), &[vec![3.0; 100], vec![30.0; 20]].concat());
     let mut written = Vec::new();
-    rig.autoscaler.write_history(&mut written).unwrap();
+    rig.autoscaler.write_histories(Extent::Whole, &mut Default::default(), &mut written).unwrap();
     let mut next = Rig::new(&spec(0, Metric::Concurrency));
     let now = second(rig.second + 60);
     // The history survives both before and after a snapshot lists the revision.
     let other = Autoscaler::new(Config::default());
     assert_eq!(other.read_history(written.as_slice(), now).unwrap(), 1);
     let mut again = Vec::new();
-    other.write_history(&mut again).unwrap();
+    other.write_histories(Extent::Whole, &mut Default::default(), &mut again).unwrap();
     assert_eq!(again, written);
     next.autoscaler = other;
     next.second = rig.second + 60;

@@ -4,6 +4,7 @@ use crate::diagnostics::explain::changes::Changes;
 use crate::diagnostics::explain::{Replay, Told};
 use crate::diagnostics::record::{Ask, Recording};
 use crate::diagnostics::why::words;
+use crate::scaler::journal::Extent;
 use crate::{Autoscaler, Config};
 use model::moment::Moment;
 use model::revision::RevisionId;
@@ -291,7 +292,7 @@ fn awaited_services_start_one_after_another_and_stop_in_reverse() {
     rig.service("web").load = 0.0;
     assert_eq!(rig.awake_over(20), ["api db search web", "api db", "db", ""]);
     let mut history = Vec::new();
-    rig.autoscaler.write_history(&mut history).unwrap();
+    rig.autoscaler.write_histories(Extent::Whole, &mut Default::default(), &mut history).unwrap();
     let restarted = Autoscaler::new(Config::default());
     restarted.read_history(&history[..], rig.now).unwrap();
     rig.autoscaler = restarted;

@@ -13,7 +13,7 @@ use http::{Extensions, Method, Request, Response, Uri, Version, request, respons
 
 /// A request extension with the raw target, present only if the URI had to escape it. The raw target is forwarded.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AsItCame(pub(crate) Bytes);
+pub struct RawTarget(pub(crate) Bytes);
 
 /// A response extension that buffers the start of the response as Go's server does, for strict mode.
 #[derive(Clone, Copy, Debug)]
@@ -128,7 +128,7 @@ impl From<&request::Parts> for RequestHead {
             target if target.starts_with('/') || target == "*" => head.set_target(target),
             query => head.set_target(&format!("/{query}")),
         }
-        if let Some(AsItCame(raw)) = extensions.get() {
+        if let Some(RawTarget(raw)) = extensions.get() {
             head.set_wire_target(raw);
         }
         head.is_https = uri.scheme() == Some(&Scheme::HTTPS);
@@ -157,7 +157,7 @@ impl From<&RequestHead> for request::Parts {
         parts.uri = Uri::from_parts(uri).unwrap_or_default();
         head.add_to(&mut parts.headers).keep_in(&mut parts.extensions);
         if !head.raw_target.is_empty() {
-            parts.extensions.insert(AsItCame(Bytes::copy_from_slice(head.wire_target())));
+            parts.extensions.insert(RawTarget(Bytes::copy_from_slice(head.wire_target())));
         }
         if let Some(charge) = &head.charge {
             parts.extensions.insert(charge.clone());

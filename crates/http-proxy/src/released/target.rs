@@ -1,7 +1,7 @@
 //! The released functions that say where a request's parts go on the next hop: target, host and version.
 
 use crate::admission::memory::HeadCharge;
-use crate::message::convert::{AsItCame, Spelling};
+use crate::message::convert::{RawTarget, Spelling};
 use crate::message::headers::ORIGINAL_HOST;
 use http::header::{COOKIE, HOST, HeaderMap, HeaderValue};
 use http::request::Parts;
@@ -10,15 +10,15 @@ use http::{Method, Version};
 use std::net::SocketAddr;
 
 #[doc(hidden)]
-impl AsItCame {
+impl RawTarget {
     /// The raw target of `parts`, if it differs from the URI.
     pub fn of(parts: &Parts) -> Option<&str> {
-        parts.extensions.get::<AsItCame>().and_then(|target| std::str::from_utf8(&target.0).ok())
+        parts.extensions.get::<RawTarget>().and_then(|target| std::str::from_utf8(&target.0).ok())
     }
 
     /// Removes the extensions that belong to the client's connection.
     pub fn alone(parts: &mut Parts) {
-        let target = parts.extensions.remove::<AsItCame>();
+        let target = parts.extensions.remove::<RawTarget>();
         let charge = parts.extensions.remove::<HeadCharge>();
         let raw = parts.extensions.remove::<Spelling>();
         parts.extensions.clear();

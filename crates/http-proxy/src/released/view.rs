@@ -1,7 +1,7 @@
 //! The released traits that give one view of a header map and of a fast message.
 
 use super::target;
-use crate::message::convert::AsItCame;
+use crate::message::convert::RawTarget;
 use crate::message::headers::{ORIGINAL_HOST, SERVING_NAMESPACE, SERVING_REVISION};
 use bytes::Bytes;
 use http::header::HOST;
@@ -120,7 +120,7 @@ impl RequestHead for Parts {
         // A rewritten target may outgrow what a `Uri` holds; the old one must not go upstream then.
         match uri.path_and_query {
             Some(_) => self.extensions.remove(),
-            None => self.extensions.insert(AsItCame(target)),
+            None => self.extensions.insert(RawTarget(target)),
         };
         self.uri = Uri::from_parts(uri).unwrap_or_default();
     }

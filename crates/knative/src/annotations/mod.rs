@@ -11,7 +11,9 @@ mod resolve;
 pub mod without_cluster;
 
 pub use admit::{Refusal, admit};
-pub use resolve::{Reachability, Resolved, Wish, resolve};
+#[doc(hidden)]
+pub use resolve::RequestedScaling as Wish;
+pub use resolve::{Reachability, RequestedScaling, Resolved, resolve};
 
 use std::collections::BTreeMap;
 

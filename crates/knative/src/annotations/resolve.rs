@@ -32,7 +32,7 @@ impl Reachability {
 
 /// A revision's requested scaling settings.
 #[derive(Clone, Copy, Debug)]
-pub struct Wish<'a> {
+pub struct RequestedScaling<'a> {
     pub annotations: &'a Annotations,
     /// The concurrency limit per pod; 0 is unlimited.
     pub container_concurrency: u32,
@@ -57,7 +57,7 @@ pub struct Resolved {
     pub bounds: Bounds,
 }
 
-impl Wish<'_> {
+impl RequestedScaling<'_> {
     /// The autoscaler class; KPA by default.
     pub fn class(&self) -> &str {
         self.annotations.get(keys::CLASS.name).map_or(class::KPA, String::as_str)
@@ -75,27 +75,32 @@ impl Wish<'_> {
 }
 
 /// Resolves a revision's settings, with defaults from `config` and `config-deployment`'s `progress_deadline`.
-pub fn resolve(wish: &Wish<'_>, config: &AutoscalerConfig, progress_deadline: Duration, compat: Compat) -> Resolved {
-    let read = Reader { annotations: wish.annotations, compat };
+pub fn resolve(
+    requested: &RequestedScaling<'_>,
+    config: &AutoscalerConfig,
+    progress_deadline: Duration,
+    compat: Compat,
+) -> Resolved {
+    let read = Reader { annotations: requested.annotations, compat };
     let algorithm = match read.text(keys::ALGORITHM) {
         Some(algorithm::WEIGHTED_OLD) => algorithm::WEIGHTED,
         other => other.unwrap_or_default(),
     };
     Resolved {
-        class: wish.class().to_owned(),
-        metric: wish.metric().to_owned(),
+        class: requested.class().to_owned(),
+        metric: requested.metric().to_owned(),
         algorithm: algorithm.to_owned(),
-        scale: scale(wish, config, read),
+        scale: scale(requested, config, read),
         windows: windows(algorithm, config, read),
-        bounds: bounds(wish, config, progress_deadline, read),
+        bounds: bounds(requested, config, progress_deadline, read),
     }
 }
 
-fn scale(wish: &Wish<'_>, config: &AutoscalerConfig, read: Reader<'_>) -> ScaleSpec {
-    let (target, total) = target(wish, config, read);
+fn scale(requested: &RequestedScaling<'_>, config: &AutoscalerConfig, read: Reader<'_>) -> ScaleSpec {
+    let (target, total) = target(requested, config, read);
     let threshold = read.number(keys::PANIC_THRESHOLD).unwrap_or(config.panic_threshold_percentage);
     ScaleSpec {
-        metric: if wish.metric() == metric::RPS { Metric::Rps } else { Metric::Concurrency },
+        metric: if requested.metric() == metric::RPS { Metric::Rps } else { Metric::Concurrency },
         target,
         total,
         target_burst_capacity: read.number(keys::TARGET_BURST_CAPACITY).unwrap_or(config.target_burst_capacity),
@@ -107,20 +112,20 @@ fn scale(wish: &Wish<'_>, config: &AutoscalerConfig, read: Reader<'_>) -> ScaleS
         scale_down_delay: read.span(keys::SCALE_DOWN_DELAY).unwrap_or(config.scale_down_delay),
         initial_scale: initial_scale(config, read),
         activation_scale: read.count(keys::ACTIVATION_SCALE).unwrap_or(0),
-        reachable: wish.reachability != Reachability::Unreachable,
+        reachable: requested.reachability != Reachability::Unreachable,
     }
 }
 
 /// The per-pod target and capacity.
-fn target(wish: &Wish<'_>, config: &AutoscalerConfig, read: Reader<'_>) -> (f64, f64) {
-    let limit = wish.container_concurrency;
-    let (usual, mut utilization) = match wish.metric() {
+fn target(requested: &RequestedScaling<'_>, config: &AutoscalerConfig, read: Reader<'_>) -> (f64, f64) {
+    let limit = requested.container_concurrency;
+    let (usual, mut utilization) = match requested.metric() {
         metric::RPS => (config.requests_per_second_target_default, NOT_CONCURRENCY_UTILIZATION),
         _ if limit == 0 => (config.container_concurrency_target_default, config.container_concurrency_target_fraction),
         _ => (f64::from(limit), config.container_concurrency_target_fraction),
     };
     let total = match read.number(keys::TARGET) {
-        Some(target) if wish.metric() == metric::CONCURRENCY && limit != 0 => least(target, f64::from(limit)),
+        Some(target) if requested.metric() == metric::CONCURRENCY && limit != 0 => least(target, f64::from(limit)),
         Some(target) => target,
         None => usual,
     };
@@ -153,8 +158,13 @@ fn windows(algorithm: &str, config: &AutoscalerConfig, read: Reader<'_>) -> Wind
     WindowSpec { stable, panic: WindowSpec::panic_of(stable, share), aggregation }
 }
 
-fn bounds(wish: &Wish<'_>, config: &AutoscalerConfig, progress_deadline: Duration, read: Reader<'_>) -> Bounds {
-    let min_scale = match wish.reachability {
+fn bounds(
+    requested: &RequestedScaling<'_>,
+    config: &AutoscalerConfig,
+    progress_deadline: Duration,
+    read: Reader<'_>,
+) -> Bounds {
+    let min_scale = match requested.reachability {
         Reachability::Unreachable => 0,
         _ => read.count(keys::MIN_SCALE).unwrap_or(config.min_scale),
     };
@@ -176,8 +186,12 @@ mod tests {
 
     fn resolved(pairs: &[(keys::Key, &str)], compat: Compat) -> Resolved {
         let annotations = pairs.iter().map(|(key, value)| (key.name.to_owned(), value.to_string())).collect();
-        let wish = Wish { annotations: &annotations, container_concurrency: 10, reachability: Reachability::Unknown };
-        resolve(&wish, &AutoscalerConfig::default(), DEADLINE, compat)
+        let requested = RequestedScaling {
+            annotations: &annotations,
+            container_concurrency: 10,
+            reachability: Reachability::Unknown,
+        };
+        resolve(&requested, &AutoscalerConfig::default(), DEADLINE, compat)
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! How `zeroscale up` and `zeroscale simulate` read a template's annotations, where one autoscaler serves both classes.
 
-use super::{Annotations, Reachability, Wish, class, keys, metric};
+use super::{Annotations, Reachability, RequestedScaling, class, keys, metric};
 use crate::config::AutoscalerConfig;
 use crate::text;
 use model::compat::Compat;
@@ -8,7 +8,9 @@ use model::settings::{Kind, Setting, UNBOUNDED};
 
 /// The metric's name, or its class's default.
 pub fn metric(annotations: &Annotations) -> String {
-    Wish { annotations, container_concurrency: 0, reachability: Reachability::Reachable }.metric().to_owned()
+    RequestedScaling { annotations, container_concurrency: 0, reachability: Reachability::Reachable }
+        .metric()
+        .to_owned()
 }
 
 fn is_resource(annotations: &Annotations) -> bool {

@@ -11,7 +11,7 @@ pub(super) use activity::mark_not_owned;
 pub use reconcile::{Fault, Outcome, Seen, reconcile};
 pub use write::Write;
 
-use super::annotations::{Reachability, Wish};
+use super::annotations::{Reachability, RequestedScaling};
 use super::conditions::Conditions;
 use super::object::{Meta, ObjectRef, conditions_json};
 use super::sks::Protocol;
@@ -106,8 +106,8 @@ pub struct PodAutoscaler {
 
 impl PodAutoscaler {
     /// The revision's requested scaling settings.
-    pub fn wish(&self) -> Wish<'_> {
-        Wish {
+    pub fn requested_scaling(&self) -> RequestedScaling<'_> {
+        RequestedScaling {
             annotations: &self.meta.annotations,
             container_concurrency: self.spec.container_concurrency,
             reachability: self.spec.reachability,

@@ -79,7 +79,7 @@ pub fn reconcile(seen: &Seen<'_>, now: Moment, compat: Compat) -> Outcome {
     let generation = seen.pa.meta.generation;
     let outcome =
         Outcome { status: before.clone(), writes: Vec::new(), recheck_after: None, probe: Probe::Unused, fault: None };
-    let resolved = resolve(&seen.pa.wish(), seen.config, seen.progress_deadline, compat);
+    let resolved = resolve(&seen.pa.requested_scaling(), seen.config, seen.progress_deadline, compat);
     let mut step = Step { seen, resolved, now, compat, outcome };
     step.outcome.status.conditions.begin(before.observed_generation != generation, now);
     step.outcome.fault = step.run().err();

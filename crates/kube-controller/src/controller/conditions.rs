@@ -20,7 +20,7 @@ use kube_watch::doze::Dozing;
 use kube_watch::signals::Health;
 use kube_watch::startup::Startup;
 use kube_watch::view::Stall;
-use model::world::TroubleKind;
+use model::world::StartFailureKind;
 use policy::scaling::doze;
 use std::time::Duration;
 
@@ -154,8 +154,8 @@ fn active(observed: Observed<'_>, next: &Status) -> State {
     }
     if let Some(Stall::Failed(kind, text)) = &inputs.pods.stall {
         let reason = match kind {
-            TroubleKind::StartFailed => Reason::StartFailed,
-            TroubleKind::StartTimeout => Reason::StartTimeout,
+            StartFailureKind::StartFailed => Reason::StartFailed,
+            StartFailureKind::StartTimeout => Reason::StartTimeout,
         };
         return (False, reason, text.clone());
     }
@@ -228,7 +228,7 @@ fn what_is_awaited(inputs: &Inputs<'_>) -> String {
 /// `None` unless a dependency or an old pod explains why no pod is ready.
 fn start_with_needs(inputs: &Inputs<'_>) -> Option<State> {
     let Startup { waiting_for, failure, .. } = &inputs.startup;
-    if let Some((TroubleKind::StartFailed, text)) = failure
+    if let Some((StartFailureKind::StartFailed, text)) = failure
         && (inputs.pods.stall.is_some() || !waiting_for.is_empty())
     {
         return Some((False, Reason::StartFailed, text.clone()));

@@ -121,7 +121,7 @@ impl Resource for PodAutoscaler {
             },
         };
         // Knative fills in the default of the metric annotation before it copies the annotations to the Metric.
-        let metric = pa.wish().metric().to_owned();
+        let metric = pa.requested_scaling().metric().to_owned();
         pa.meta.annotations.insert(keys::METRIC.name.to_owned(), metric);
         Ok(pa)
     }

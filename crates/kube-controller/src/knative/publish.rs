@@ -14,7 +14,7 @@ use model::moment::Moment;
 use model::revision::{NO_LIMIT, ScaleSpec, Timeouts};
 use model::service::{Pod, PodState, ServiceSpec, ServiceView, Snapshot};
 use model::settings::{CONCURRENCY, Given, LEARN_CAPACITY, Platform, TARGET};
-use model::world::{Path, Trouble, TroubleKind};
+use model::world::{Path, StartFailure, StartFailureKind};
 use policy::sharding::own;
 use runtime::clock;
 use std::collections::HashMap;
@@ -166,17 +166,17 @@ fn view(family: &Family, resolved: &Resolved, previous: Option<&ServiceView>, no
     let direct_since = previous.filter(|view| view.path == Path::Direct).map_or(now, |view| view.path_since);
     let is_sidecar_proven = false;
     let stall = view::stall(&pods, resolved.bounds.progress_deadline, is_sidecar_proven, Timestamp::now());
-    let trouble = stall.map(|stall| {
+    let start_failure = stall.map(|stall| {
         let (kind, text) = match stall {
             Stall::Failed(kind, text) => (kind, text),
-            Stall::Unschedulable(text) => (TroubleKind::StartTimeout, text),
+            Stall::Unschedulable(text) => (StartFailureKind::StartTimeout, text),
         };
-        Trouble::after(previous.and_then(|view| view.trouble.as_ref()), kind, text, now)
+        StartFailure::after(previous.and_then(|view| view.start_failure.as_ref()), kind, text, now)
     });
     ServiceView {
         pods: pods.iter().map(|pod| pod_view(pod, pa.spec.protocol.sidecar_port(), previous, now)).collect(),
         path: if proxied_since.is_some() { Path::Activator } else { Path::Direct },
-        trouble,
+        start_failure,
         ..ServiceView::new(Arc::new(spec), proxied_since.unwrap_or(direct_since))
     }
 }

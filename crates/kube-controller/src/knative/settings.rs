@@ -32,7 +32,7 @@ impl Settings {
     }
 
     pub(super) fn resolve(&self, pa: &PodAutoscaler, compat: Compat) -> Resolved {
-        resolve(&pa.wish(), &self.autoscaler.borrow(), *self.progress_deadline.borrow(), compat)
+        resolve(&pa.requested_scaling(), &self.autoscaler.borrow(), *self.progress_deadline.borrow(), compat)
     }
 
     /// Resolves when a live setting has changed.

@@ -61,7 +61,7 @@ fn an_announcement_counts_until_the_api_says_otherwise() {
             pods: &[pod(&changes)],
             activators: &[],
             announced: &|_| "10.0.0.1".parse().ok(),
-            trouble: None,
+            start_failure: None,
             paused: false,
             needs: Arc::default(),
             held_by: None,
@@ -81,7 +81,7 @@ fn inputs<'a>(scaled: &'a Scaled, pods: &'a [Arc<PodInfo>], probes: bool) -> Inp
         pods,
         activators: &[],
         announced: &|_| None,
-        trouble: None,
+        start_failure: None,
         paused: false,
         needs,
         held_by: None,
@@ -109,8 +109,8 @@ fn requests_are_rejected_only_when_no_pod_can_start() {
     let pending = json!({"status": {"conditions": [{"type": "PodScheduled", "status": "False"}]}});
     let late = json!({"status": {"startTime": "2026-01-01T00:00:00Z"}});
     let cause = "container app cannot start: ImagePullBackOff".to_owned();
-    assert_eq!(stall(&[&failing]), Some(Stall::Failed(TroubleKind::StartFailed, cause)));
-    assert!(matches!(stall(&[&late]), Some(Stall::Failed(TroubleKind::StartTimeout, _))));
+    assert_eq!(stall(&[&failing]), Some(Stall::Failed(StartFailureKind::StartFailed, cause)));
+    assert!(matches!(stall(&[&late]), Some(Stall::Failed(StartFailureKind::StartTimeout, _))));
     assert_eq!(stall(&[&json!({"status": {"startTime": "9999-12-30T22:00:00Z"}})]), None);
     assert!(matches!(stall(&[&pending]), Some(Stall::Unschedulable(_))));
     assert_eq!((stall(&[]), stall(&[&failing, &creating])), (None, None));

@@ -100,7 +100,7 @@ fn import_view(view: &RevisionView, frontend: Option<&Frontend>, old: Option<&Se
         pods: pods.iter().map(|pod| import_pod(pod, frontend)).collect(),
         path,
         path_since,
-        trouble,
+        start_failure: trouble,
         over_limit: without_room,
         network,
         port: frontend.map(|frontend| OwnPort { uid: frontend.uid.clone(), number: frontend.port }),
@@ -116,7 +116,7 @@ fn import_view(view: &RevisionView, frontend: Option<&Frontend>, old: Option<&Se
 
 /// Converts a current view to the released type. `old` is the result of the revision's previous conversion.
 fn export_view(view: &ServiceView, old: Option<&RevisionView>) -> RevisionView {
-    let ServiceView { spec, pods, path, path_since, trouble, over_limit, network, .. } = view.clone();
+    let ServiceView { spec, pods, path, path_since, start_failure: trouble, over_limit, network, .. } = view.clone();
     let spec = reuse_if_equal(RevisionSpec::from(&*spec), old.map(|old| &old.spec));
     let pods = pods.iter().map(Pod::from).collect();
     RevisionView { spec, pods, path, path_since, trouble, without_room: over_limit, network }

@@ -33,7 +33,9 @@ pub mod revision {
 pub mod world {
     pub use super::types::{Frontend, Frontends, Order, Pod, PodPhase, RevisionView, Snapshot};
     #[doc(inline)]
-    pub use model::world::*;
+    pub use model::world::{
+        Holding, Network, Path, PodName, Protocol, Routes, StartFailure as Trouble, StartFailureKind as TroubleKind,
+    };
 }
 
 /// The earlier names of the items in [`evaluate`].

@@ -2,7 +2,7 @@
 
 use model::moment::Moment;
 use model::revision::{Bounds, RevisionId, ScaleSpec, Timeouts, WindowSpec};
-use model::world::{Network, Path, PodName, Protocol, Routes, Trouble};
+use model::world::{Network, Path, PodName, Protocol, Routes, StartFailure};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -48,7 +48,7 @@ pub struct RevisionView {
     /// When `path` last changed.
     pub path_since: Moment,
     /// The start failure, while pods cannot be started.
-    pub trouble: Option<Trouble>,
+    pub trouble: Option<StartFailure>,
     /// Desired pods that were not created because the pod limit is reached (`--max-pods`).
     pub without_room: u32,
     /// The revision's cluster networking.

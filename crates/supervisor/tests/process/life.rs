@@ -119,7 +119,7 @@ async fn a_crashed_app_is_started_again_under_its_pods_name() {
     let logged = harness.lines();
     let closed = format!("sidecar: {} closed", before.address.port());
     assert!(logged.contains(&closed), "{logged:#?}");
-    assert_eq!(harness.view().trouble, None, "one crash is no trouble");
+    assert_eq!(harness.view().start_failure, None, "one crash is no failed start");
     harness.end().await;
 }
 

@@ -5,6 +5,6 @@ mod output;
 mod reaper;
 #[path = "../../../../tests/src/support/skip.rs"]
 pub mod skip;
+mod start_failures;
 mod stop;
 mod support;
-mod trouble;

@@ -49,8 +49,8 @@ async fn the_last_line_of_an_ended_app_is_not_lost() {
     let harness = Harness::with(app, |config| config.backoff.first = Duration::from_millis(5));
     harness.want(1).await;
     harness.until_logged("err: no line end").await;
-    let view = harness.until("trouble", |view| view.trouble.is_some()).await;
-    let text = &view.trouble.as_ref().unwrap().text;
+    let view = harness.until("a failed start", |view| view.start_failure.is_some()).await;
+    let text = &view.start_failure.as_ref().unwrap().text;
     assert!(text.contains("its last line on stderr: no line end"), "{text}");
     harness.end().await;
 }

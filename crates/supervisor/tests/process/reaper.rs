@@ -97,7 +97,7 @@ if os.path.exists("daemon"):
     harness.pid_in("daemon-before").await;
     let after = harness.until_ready(1).await.remove(0);
     assert_eq!(after.name, before.name);
-    assert_eq!(harness.view().trouble, None, "it was not the app's doing");
+    assert_eq!(harness.view().start_failure, None, "it was not the app's doing");
     assert_ne!(reaper_of(harness.pid_in("pid").await), reaper);
     harness.end().await;
 }
@@ -240,8 +240,8 @@ async fn a_reaper_that_exits_at_once_is_reported() {
         config.reaper.program = "true".into();
     });
     harness.want(1).await;
-    let view = harness.until("trouble", |view| view.trouble.is_some()).await;
-    let text = &view.trouble.as_ref().unwrap().text;
+    let view = harness.until("a failed start", |view| view.start_failure.is_some()).await;
+    let text = &view.start_failure.as_ref().unwrap().text;
     assert!(text.contains("reaper"), "{text}");
     harness.end().await;
 }

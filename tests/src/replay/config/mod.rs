@@ -7,7 +7,7 @@ mod resolve;
 
 use super::released::hpa;
 use super::row::{Verdict, differs, part};
-use knative::annotations::{Reachability, Wish};
+use knative::annotations::{Reachability, RequestedScaling};
 use knative::config::{AutoscalerConfig, Data};
 use model::compat::Compat;
 use serde_json::Value;
@@ -35,12 +35,12 @@ pub(super) fn texts(value: &Value) -> Verdict<BTreeMap<String, String>> {
 }
 
 /// What a row's revision says of its scaling.
-pub(super) fn wish<'a>(
+pub(super) fn requested<'a>(
     annotations: &'a BTreeMap<String, String>,
     concurrency: &Value,
     reachability: &Value,
-) -> Verdict<Wish<'a>> {
+) -> Verdict<RequestedScaling<'a>> {
     let limit: Option<u32> = part(concurrency)?;
     let reachability = Reachability::parse(reachability.as_str().unwrap_or_default());
-    Ok(Wish { annotations, container_concurrency: limit.unwrap_or(0), reachability })
+    Ok(RequestedScaling { annotations, container_concurrency: limit.unwrap_or(0), reachability })
 }

@@ -1,7 +1,7 @@
 //! A revision's effective settings.
 
 use super::super::row::{Verdict, exact, part, same};
-use super::{config, texts, wish};
+use super::{config, requested, texts};
 use knative::annotations::{Resolved, resolve};
 use model::compat::Compat;
 use serde_json::Value;
@@ -9,10 +9,10 @@ use std::time::Duration;
 
 pub(super) fn judge(row: &Value, mode: Compat) -> Verdict {
     let annotations = texts(&row["annotations"])?;
-    let wish = wish(&annotations, &row["container_concurrency"], &row["reachability"])?;
+    let requested = requested(&annotations, &row["container_concurrency"], &row["reachability"])?;
     // No row depends on it.
     let deadline = Duration::from_secs(600);
-    let got = resolve(&wish, &config(&row["config"], mode)?, deadline, mode);
+    let got = resolve(&requested, &config(&row["config"], mode)?, deadline, mode);
     same("class", row["class"].as_str(), Some(got.class.as_str()))?;
     same("bounds", part(&row["bounds"])?, [got.bounds.min_scale, got.bounds.max_scale])?;
     same_decider(&row["decider"], &got)?;

@@ -1,6 +1,6 @@
 //! The HorizontalPodAutoscaler of a revision that Kubernetes scales.
 
-use crate::replay::config::{config, texts, wish};
+use crate::replay::config::{config, requested, texts};
 use crate::replay::row::{Verdict, part, same};
 use knative::annotations::resolve;
 use knative::hpa::{Goal, HpaSpec};
@@ -11,9 +11,9 @@ use std::time::Duration;
 
 pub(crate) fn judge(row: &Value, mode: Compat) -> Verdict {
     let annotations = texts(&row["annotations"])?;
-    let wish = wish(&annotations, &Value::Null, &row["reachability"])?;
-    let bounds = resolve(&wish, &config(&row["config"], mode)?, Duration::MAX, mode).bounds;
-    let got = HpaSpec::new(&wish, &bounds, &ObjectRef::default(), mode);
+    let requested = requested(&annotations, &Value::Null, &row["reachability"])?;
+    let bounds = resolve(&requested, &config(&row["config"], mode)?, Duration::MAX, mode).bounds;
+    let got = HpaSpec::new(&requested, &bounds, &ObjectRef::default(), mode);
     same("min", part(&row["min"])?, got.min_replicas)?;
     same("max", part(&row["max"])?, got.max_replicas)?;
     let metrics: Vec<Value> = got.goal.iter().map(metric).collect();

@@ -7,7 +7,7 @@ use activator::{Activator, Sockets};
 use http_proxy::message::trust::Trust;
 use http_proxy::server::worker::{Worker, Workers};
 use model::service::{OwnPort, Pod, PodState, ServiceSpec, ServiceView, Snapshot};
-use model::world::{Holding, Network, Path, Routes, Trouble};
+use model::world::{Holding, Network, Path, Routes, StartFailure};
 use runtime::net::fds::Budget;
 use runtime::shutdown::Shutdown;
 use runtime::telemetry::stats::{self, StatSource};
@@ -104,13 +104,18 @@ impl TestActivator {
     }
 
     /// Applies a snapshot of `default/rev`, which gets the requests for every host.
-    pub async fn publish(&self, pods: &[(&str, SocketAddr, PodState)], path: Path, trouble: Option<Trouble>) {
+    pub async fn publish(
+        &self,
+        pods: &[(&str, SocketAddr, PodState)],
+        path: Path,
+        start_failure: Option<StartFailure>,
+    ) {
         let has_sidecar = self.has_sidecar;
         let pods =
             pods.iter().map(|&(name, address, state)| Pod { state, has_sidecar, ..fixtures::pod(name, address) });
         let view = ServiceView {
             path,
-            trouble,
+            start_failure,
             network: self.network.clone(),
             port: self.port.clone(),
             ..fixtures::view(self.spec.clone(), pods)

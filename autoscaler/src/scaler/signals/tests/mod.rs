@@ -4,6 +4,7 @@ mod rig;
 
 use crate::diagnostics::why::tests::id;
 use crate::diagnostics::why::words;
+use crate::scaler::journal::Extent;
 use crate::{Autoscaler, Config};
 use jiff::tz::TimeZone;
 use model::compat::Compat;
@@ -309,7 +310,7 @@ fn diagnostics_show_each_signal_now_and_in_a_stored_history() {
     assert_has(&rig.autoscaler.own_exposition(), &[series]);
 
     let mut file = Vec::new();
-    rig.autoscaler.write_history(&mut file).unwrap();
+    rig.autoscaler.write_histories(Extent::Whole, &mut Default::default(), &mut file).unwrap();
     rig.autoscaler = Autoscaler::new(Config::default());
     rig.autoscaler.read_history(&file[..], rig.now).unwrap();
     rig.publish();

@@ -7,7 +7,7 @@ mod reconcile;
 pub use quantity::Quantity;
 pub use reconcile::{Outcome, Replicas, Seen, Write, reconcile};
 
-use crate::annotations::{Annotations, Wish, keys, metric};
+use crate::annotations::{Annotations, RequestedScaling, keys, metric};
 use crate::object::{Child, HORIZONTAL_POD_AUTOSCALER, Meta, ObjectRef, POD_AUTOSCALER};
 use crate::text::{duration, float};
 use model::compat::Compat;
@@ -40,13 +40,13 @@ pub enum Goal {
 
 impl HpaSpec {
     /// Builds the spec from a revision's settings and bounds.
-    pub fn new(wish: &Wish<'_>, bounds: &Bounds, target: &ObjectRef, compat: Compat) -> HpaSpec {
+    pub fn new(requested: &RequestedScaling<'_>, bounds: &Bounds, target: &ObjectRef, compat: Compat) -> HpaSpec {
         HpaSpec {
             target: target.clone(),
             min_replicas: Some(bounds.min_scale).filter(|&pods| pods > 0),
             max_replicas: if bounds.max_scale == 0 { i32::MAX } else { bounds.max_scale },
-            goal: goal(wish, compat),
-            stabilization_seconds: stabilization(wish.annotations),
+            goal: goal(requested, compat),
+            stabilization_seconds: stabilization(requested.annotations),
         }
     }
 
@@ -81,12 +81,12 @@ impl HpaSpec {
 }
 
 /// `None` without a valid target annotation.
-fn goal(wish: &Wish<'_>, compat: Compat) -> Option<Goal> {
-    let (_, text) = keys::TARGET.find(wish.annotations)?;
+fn goal(requested: &RequestedScaling<'_>, compat: Compat) -> Option<Goal> {
+    let (_, text) = keys::TARGET.find(requested.annotations)?;
     let target = float(text).ok().filter(|target| target.is_finite() || compat == Compat::Strict)?;
     // `as` saturates, and maps NaN to 0.
     let whole = target as i64;
-    Some(match wish.metric() {
+    Some(match requested.metric() {
         metric::CPU => Goal::CpuUtilization(target.ceil() as i32),
         metric::MEMORY => Goal::Memory(Quantity::Mebibytes(whole)),
         other => Goal::Pods(other.to_owned(), Quantity::Count(whole)),

@@ -76,10 +76,10 @@ pub fn reconcile(seen: &Seen<'_>, now: Moment, compat: Compat) -> Outcome {
 
 fn step(seen: &Seen<'_>, outcome: &mut Outcome, now: Moment, compat: Compat) -> Result<(), pa::Fault> {
     let pa = seen.pa;
-    let wish = seen.pa.wish();
+    let requested = seen.pa.requested_scaling();
     // The progress deadline does not apply to the HPA class.
-    let resolved = resolve(&wish, seen.config, Duration::MAX, compat);
-    let wanted = HpaSpec::new(&wish, &resolved.bounds, &pa.spec.target, compat);
+    let resolved = resolve(&requested, seen.config, Duration::MAX, compat);
+    let wanted = HpaSpec::new(&requested, &resolved.bounds, &pa.spec.target, compat);
     match seen.hpa {
         None => outcome.writes.push(Write::CreateHpa(wanted)),
         Some(hpa) if !hpa.owned => return Err(not_owned(outcome, pa, HORIZONTAL_POD_AUTOSCALER.name, now)),

@@ -3,7 +3,7 @@
 use super::simulation::{Simulation, deployment, scaled_service, service};
 use super::*;
 use kube_watch::holds;
-use model::world::TroubleKind;
+use model::world::StartFailureKind;
 
 fn waiting(model: &mut Model) {
     model.object["spec"]["needs"] = json!([{"name": "db", "ready": true}]);
@@ -27,7 +27,8 @@ fn the_first_pod_waits_and_the_status_says_for_what() {
     assert_eq!(active(&model), ("WaitingForNeeds", "Waiting for db to be ready"));
 
     let failure = "it needs db, which cannot start: no such image";
-    let model = model.with(|model| model.startup.failure = Some((TroubleKind::StartFailed, failure.into()))).run(1);
+    let model =
+        model.with(|model| model.startup.failure = Some((StartFailureKind::StartFailed, failure.into()))).run(1);
     assert_eq!(active(&model), ("StartFailed", failure));
 
     let model = model.with(|model| model.startup = Startup::default()).run(1);

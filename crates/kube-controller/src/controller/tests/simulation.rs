@@ -504,7 +504,7 @@ impl Simulation {
             pods: &pods,
             activators: &[],
             announced,
-            trouble: None,
+            start_failure: None,
             paused: false,
             needs: Arc::default(),
             held_by: None,

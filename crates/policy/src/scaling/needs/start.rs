@@ -5,7 +5,7 @@
 
 use model::revision::RevisionId;
 use model::service::Dependency;
-use model::world::TroubleKind;
+use model::world::StartFailureKind;
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ pub struct Progress {
     pub has_started: bool,
     pub is_ready: bool,
     /// Why the revision's own pods do not start, as a kind and a message.
-    pub failure: Option<(TroubleKind, String)>,
+    pub failure: Option<(StartFailureKind, String)>,
 }
 
 /// Returns the names of the dependencies that the revision's first pod waits for.
@@ -31,15 +31,18 @@ pub fn waiting_for(revision: &Progress, find: impl Fn(&RevisionId) -> Option<Pro
 /// Returns why the revision cannot start. The message names the dependency that is the likely cause, if there is one.
 ///
 /// A dependency that is not awaited may be optional. It is therefore blamed only if the revision's own pods fail too.
-pub fn failure(revision: &Progress, find: impl Fn(&RevisionId) -> Option<Progress>) -> Option<(TroubleKind, String)> {
+pub fn failure(
+    revision: &Progress,
+    find: impl Fn(&RevisionId) -> Option<Progress>,
+) -> Option<(StartFailureKind, String)> {
     let Some((kind, own_message)) = &revision.failure else {
         let cause = awaited_failure(revision, &find)?;
-        return Some((TroubleKind::StartFailed, cause));
+        return Some((StartFailureKind::StartFailed, cause));
     };
     let dependencies = revision.needs.iter().filter_map(|dependency| find(&dependency.revision));
     let unready: Vec<_> = dependencies.filter(|dependency| !dependency.is_ready).collect();
     if let Some(cause) = unready.iter().find_map(describe_failure) {
-        return Some((TroubleKind::StartFailed, cause));
+        return Some((StartFailureKind::StartFailed, cause));
     }
     let message = match unready.first() {
         Some(dependency) => format!("it needs {}, which is not ready; {own_message}", dependency.name),

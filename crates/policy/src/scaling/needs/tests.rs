@@ -2,7 +2,7 @@ use super::start::{self, Progress};
 use super::*;
 use model::revision::RevisionId;
 use model::service::Dependency;
-use model::world::TroubleKind;
+use model::world::StartFailureKind;
 use std::collections::HashSet;
 
 /// Whether a path of one edge or more leads from each node to each other, by Warshall's algorithm.
@@ -80,13 +80,13 @@ fn progress(name: &str, needs: &[&str], phase: &str) -> Progress {
         needs: needs.iter().map(dependency).collect(),
         has_started: phase != "zero",
         is_ready: phase == "ready",
-        failure: (phase == "failed").then(|| (TroubleKind::StartTimeout, format!("{name} hangs"))),
+        failure: (phase == "failed").then(|| (StartFailureKind::StartTimeout, format!("{name} hangs"))),
     }
 }
 
 #[test]
 fn a_start_names_what_it_waits_for_and_what_has_failed() {
-    use TroubleKind::{StartFailed, StartTimeout};
+    use StartFailureKind::{StartFailed, StartTimeout};
     let others = [
         progress("db", &[], "failed"),
         progress("api", &["db!"], "zero"),

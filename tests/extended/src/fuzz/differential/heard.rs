@@ -2,7 +2,7 @@
 
 use http::header::{CONTENT_LENGTH, HOST, HeaderMap};
 use http::{Method, Version, request};
-use http_proxy::message::convert::AsItCame;
+use http_proxy::message::convert::RawTarget;
 use std::fmt;
 
 /// A connection from its beginning to its end.
@@ -116,7 +116,7 @@ impl Served {
     /// said once.
     pub(super) fn new(mut parts: request::Parts, body: Vec<u8>, trailers: Option<HeaderMap>) -> Served {
         let hosts = parts.headers.get_all(HOST).iter().count();
-        let mut target = AsItCame::of(&parts).map_or_else(|| parts.uri.to_string(), str::to_owned);
+        let mut target = RawTarget::of(&parts).map_or_else(|| parts.uri.to_string(), str::to_owned);
         if let (Some(_), Some(authority)) = (parts.uri.scheme(), parts.uri.authority()) {
             let host = authority.as_str().rsplit('@').next().unwrap_or_default();
             if let Ok(host) = host.try_into() {

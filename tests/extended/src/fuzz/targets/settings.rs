@@ -3,7 +3,7 @@
 
 use super::super::Target;
 use super::super::words::{about, must, one, seen};
-use knative::annotations::{Annotations, Reachability, Refusal, Resolved, Wish, admit, resolve};
+use knative::annotations::{Annotations, Reachability, Refusal, RequestedScaling, Resolved, admit, resolve};
 use knative::config::{AutoscalerConfig, Data};
 use knative::text::{duration, float, show_duration, show_float};
 use model::compat::Compat;
@@ -114,9 +114,13 @@ fn judge(input: &[u8]) -> Result<u64, String> {
     let refusals = [Compat::Strict, Compat::Better].map(|compat| admit(&annotations, &config, compat));
     let paths = |of: &[Refusal]| of.iter().flat_map(|refusal| refusal.paths.clone()).collect::<BTreeSet<_>>();
     must(paths(&refusals[0]).is_subset(&paths(&refusals[1])), || format!("{refusals:?}"))?;
-    let wish = Wish { annotations: &annotations, container_concurrency: 10, reachability: Reachability::Reachable };
+    let requested = RequestedScaling {
+        annotations: &annotations,
+        container_concurrency: 10,
+        reachability: Reachability::Reachable,
+    };
     let [_, resolved] =
-        [Compat::Strict, Compat::Better].map(|compat| resolve(&wish, &config, Duration::from_secs(600), compat));
+        [Compat::Strict, Compat::Better].map(|compat| resolve(&requested, &config, Duration::from_secs(600), compat));
     if refusals[1].is_empty() {
         makes_sense(&resolved)?;
     }

@@ -2,20 +2,20 @@
 
 use crate::support::{Harness, apps, command, config_for, http_check, links_without_sidecars};
 use model::service::PodState;
-use model::world::{Trouble, TroubleKind};
+use model::world::{StartFailure, StartFailureKind};
 use std::os::unix::fs::PermissionsExt;
 use std::time::Duration;
 use supervisor::config::Config;
 
-async fn trouble(harness: &Harness) -> Trouble {
-    let view = harness.until("trouble", |view| view.trouble.is_some()).await;
-    view.trouble.clone().unwrap()
+async fn start_failure(harness: &Harness) -> StartFailure {
+    let view = harness.until("a failed start", |view| view.start_failure.is_some()).await;
+    view.start_failure.clone().unwrap()
 }
 
 /// Waits for an attempt that got as far as `text`, because an earlier one may time out while the app still starts.
-async fn trouble_with(harness: &Harness, text: &str) -> Trouble {
-    let view = harness.until(text, |view| view.trouble.as_ref().is_some_and(|it| it.text.contains(text))).await;
-    view.trouble.clone().unwrap()
+async fn start_failure_with(harness: &Harness, text: &str) -> StartFailure {
+    let view = harness.until(text, |view| view.start_failure.as_ref().is_some_and(|it| it.text.contains(text))).await;
+    view.start_failure.clone().unwrap()
 }
 
 fn quick(config: &mut Config) {
@@ -28,14 +28,14 @@ async fn a_missing_command_is_reported_at_once() {
     let harness = Harness::start(command(&["no-such-command-here", "--port={port}"]));
     for _ in 0..2 {
         harness.want(1).await;
-        let trouble = trouble(&harness).await;
-        assert!(!trouble.text.contains("in a row"), "the first failure counts: {}", trouble.text);
-        assert_eq!(trouble.kind, TroubleKind::StartFailed);
-        assert!(trouble.text.contains("`no-such-command-here --port="), "{}", trouble.text);
-        assert!(trouble.text.contains("No such file"), "{}", trouble.text);
+        let start_failure = start_failure(&harness).await;
+        assert!(!start_failure.text.contains("in a row"), "the first failure counts: {}", start_failure.text);
+        assert_eq!(start_failure.kind, StartFailureKind::StartFailed);
+        assert!(start_failure.text.contains("`no-such-command-here --port="), "{}", start_failure.text);
+        assert!(start_failure.text.contains("No such file"), "{}", start_failure.text);
         assert_eq!(harness.view().pods[0].state, PodState::Starting);
         harness.want(0).await;
-        let after = harness.until("no trouble at zero", |view| view.trouble.is_none()).await;
+        let after = harness.until("no failed start at zero", |view| view.start_failure.is_none()).await;
         assert_eq!(after.ready_pods().count(), 0);
         harness.until_ready(0).await;
     }
@@ -57,7 +57,7 @@ async fn a_spawn_failure_reports_its_cause() {
     for (program, reason) in cases {
         let harness = Harness::start(command(&[&program]));
         harness.want(1).await;
-        let text = trouble(&harness).await.text;
+        let text = start_failure(&harness).await.text;
         assert!(text.contains(&program) && text.contains(reason), "{text}");
         harness.end().await;
     }
@@ -65,13 +65,13 @@ async fn a_spawn_failure_reports_its_cause() {
         config.apps[0].cwd = Some("/no/such/folder".into());
     });
     harness.want(1).await;
-    let text = trouble(&harness).await.text;
+    let text = start_failure(&harness).await.text;
     assert!(text.contains("no directory /no/such/folder"), "{text}");
     harness.end().await;
     let long = "x".repeat(200_000);
     let harness = Harness::start(command(&["true", &long]));
     harness.want(1).await;
-    let text = trouble(&harness).await.text;
+    let text = start_failure(&harness).await.text;
     assert!(text.contains("more than 131072"), "{text}");
     harness.end().await;
 }
@@ -81,18 +81,18 @@ async fn three_crashes_in_a_row_are_reported_with_the_last_stderr_line() {
     let app = command(&["sh", "-c", "echo first >&2; echo cannot find my database >&2; exit 7"]);
     let harness = Harness::with(app, quick);
     harness.want(1).await;
-    let trouble = trouble(&harness).await;
-    println!("{}", trouble.text);
-    assert_eq!(trouble.kind, TroubleKind::StartFailed);
+    let start_failure = start_failure(&harness).await;
+    println!("{}", start_failure.text);
+    assert_eq!(start_failure.kind, StartFailureKind::StartFailed);
     for part in ["`sh -c ", "exited with code 7", "cannot find my database", "3 times in a row"] {
-        assert!(trouble.text.contains(part), "{part} not in {}", trouble.text);
+        assert!(start_failure.text.contains(part), "{part} not in {}", start_failure.text);
     }
     let later = harness
         .until("further attempts", |view| {
-            view.trouble.as_ref().is_some_and(|trouble| trouble.text.contains("(5 times"))
+            view.start_failure.as_ref().is_some_and(|failure| failure.text.contains("(5 times"))
         })
         .await;
-    assert_eq!(later.trouble.as_ref().map(|later| later.since), Some(trouble.since));
+    assert_eq!(later.start_failure.as_ref().map(|later| later.since), Some(start_failure.since));
     harness.end().await;
 }
 
@@ -100,7 +100,7 @@ async fn three_crashes_in_a_row_are_reported_with_the_last_stderr_line() {
 async fn a_signal_is_reported_by_name() {
     let harness = Harness::with(command(&["sh", "-c", "kill -SEGV $$"]), quick);
     harness.want(1).await;
-    let text = trouble(&harness).await.text;
+    let text = start_failure(&harness).await.text;
     assert!(text.contains("signal 11 (SEGV)"), "{text}");
     harness.end().await;
 }
@@ -115,11 +115,11 @@ async fn an_app_that_never_listens_is_stopped_and_tried_again() {
     });
     harness.want(1).await;
     let pid = harness.pid_in("pid").await;
-    let trouble = trouble_with(&harness, "still warming up").await;
-    println!("{}", trouble.text);
-    assert_eq!(trouble.kind, TroubleKind::StartTimeout);
+    let start_failure = start_failure_with(&harness, "still warming up").await;
+    println!("{}", start_failure.text);
+    assert_eq!(start_failure.kind, StartFailureKind::StartTimeout);
     for part in ["did not open port", "within 2s", "refused"] {
-        assert!(trouble.text.contains(part), "{part} not in {}", trouble.text);
+        assert!(start_failure.text.contains(part), "{part} not in {}", start_failure.text);
     }
     apps::until_gone(&[pid]).await;
     let file = harness.dir.path().join("pid");
@@ -147,7 +147,7 @@ while True:
         config.apps[0].start_timeout = Duration::from_secs(2);
     });
     harness.want(1).await;
-    let text = trouble_with(&harness, "status 503").await.text;
+    let text = start_failure_with(&harness, "status 503").await.text;
     assert!(text.contains("GET /ready"), "{text}");
     harness.end().await;
 }
@@ -156,7 +156,7 @@ while True:
 async fn a_fixed_app_starts_without_a_new_order() {
     let harness = Harness::with(command(&["./app", "{port}"]), quick);
     harness.want(1).await;
-    trouble(&harness).await;
+    start_failure(&harness).await;
     let program = apps::plain();
     let quoted: Vec<String> = program[..program.len() - 1]
         .iter()
@@ -167,7 +167,7 @@ async fn a_fixed_app_starts_without_a_new_order() {
     std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o755)).unwrap();
     std::fs::rename(&file, harness.dir.path().join("app")).unwrap();
     harness.until_ready(1).await;
-    assert_eq!(harness.view().trouble, None);
+    assert_eq!(harness.view().start_failure, None);
     harness.end().await;
 }
 
@@ -195,10 +195,10 @@ async fn without_sidecars_no_pod_becomes_ready() {
     let shutdown = tokio_util::sync::CancellationToken::new();
     let (mut platform, _control) =
         supervisor::setup::start(config, links_without_sidecars(), shutdown.clone()).unwrap();
-    let seen = platform.world.wait_for(|world| world.revisions[&crate::support::web()].trouble.is_some());
+    let seen = platform.world.wait_for(|world| world.revisions[&crate::support::web()].start_failure.is_some());
     let world = tokio::time::timeout(crate::support::DEADLINE, seen).await.unwrap().unwrap().clone();
     let view = &world.revisions[&crate::support::web()];
-    assert!(view.trouble.as_ref().unwrap().text.contains("sidecar"), "{:?}", view.trouble);
+    assert!(view.start_failure.as_ref().unwrap().text.contains("sidecar"), "{:?}", view.start_failure);
     assert_eq!(view.pods[0].state, PodState::Starting);
     shutdown.cancel();
     platform.ended.await.unwrap();
