@@ -51,7 +51,6 @@ pub mod websocket {
         pub use http_proxy::protocol::websocket::accept::{accept, accept_of};
     }
 
-    #[cfg(feature = "websocket-client")]
     pub mod client {
         pub use http_proxy::protocol::websocket::client::{Client, Event};
     }
