@@ -124,7 +124,7 @@ mod tests {
     fn a_value_keeps_its_place_for_a_later_check() {
         let errors = errors_of("labels: 1\nreplicas: 2\nports: [{name: a, other: b}]\nstatus: [any]", |pod| {
             assert_eq!((pod.replicas.value, pod.ports[0].name), (Some(2), Some("a")));
-            assert!(pod.status.is_list());
+            assert!(pod.field.is_mapping() && pod.status.is_list());
             pod.replicas.field.error("is even");
             pod.ports[0].field.error("is taken");
         });
