@@ -104,9 +104,8 @@ fn verify(mut session: Session, unverified: Box<Unverified>, mut request: Inboun
 /// Admits a routed request. If [`small_body`] requires it, the request waits for its body first.
 #[inline(always)]
 fn after_routing(mut session: Session, routed: Outcome, mut request: InboundRequest) -> Next {
-    let (Ok(revision), Some(body)) = (&routed, request.body.streamed()) else {
-        return admit_routed(session, routed, request);
-    };
+    let Ok(revision) = &routed else { return admit_routed(session, routed, request) };
+    let Some(body) = request.body.streamed() else { return admit_routed(session, routed, request) };
     // From here on, the buffered body counts against its revision's budget.
     body.charge_to(&PrefixBudget::shared(&revision.budgets.bytes));
     if !small_body::is_awaited(&session, revision, body) {

@@ -361,7 +361,7 @@ impl Revision {
     /// Returns the settings for a connection to `address`, if that uses TLS.
     #[inline]
     pub(crate) fn tls_for(&self, address: SocketAddr) -> Option<Arc<UpstreamTls>> {
-        let internal = self.tls.as_ref().filter(|_| internal_tls::PORTS.contains(&address.port()));
+        let internal = if internal_tls::PORTS.contains(&address.port()) { self.tls.as_ref() } else { None };
         self.backend_tls.as_ref().or(internal).cloned()
     }
 

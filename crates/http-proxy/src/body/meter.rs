@@ -59,7 +59,7 @@ impl<A: Meter, B: Meter + ?Sized> Meter for (A, Option<Box<B>>) {
     }
 }
 
-/// Two meters, which are told in this order.
+/// Two meters, which are called in this order.
 pub struct Both<A, B>(pub A, pub B);
 
 impl<A: Meter, B: Meter> Meter for Both<A, B> {

@@ -119,7 +119,8 @@ impl Body {
     #[inline]
     fn end(&self) -> Option<Ended> {
         match &self.kind {
-            Kind::Upstream(body) => body.ended().filter(|_| body.is_end_stream()),
+            Kind::Upstream(body) if body.is_end_stream() => body.ended(),
+            Kind::Upstream(_) => None,
             _ => self.is_end_stream().then_some(Ended::Whole),
         }
     }

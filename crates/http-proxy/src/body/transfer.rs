@@ -61,7 +61,7 @@ pub(crate) trait UpstreamBody: Send {
 }
 
 pub(crate) struct Transfer<M: Meter> {
-    /// `None` once the meter has been told of the end.
+    /// `None` once the body has ended.
     upstream: Option<Forwarded>,
     /// When the head arrived, until the first wait. It spares a short response the clock.
     arrived: Option<Instant>,

@@ -165,7 +165,7 @@ impl RequestHead {
 
     /// The values of a header, or the host.
     pub fn header_values(&self, name: &str) -> impl Iterator<Item = &[u8]> {
-        let host = self.host.filter(|_| name.eq_ignore_ascii_case("host"));
+        let host = if name.eq_ignore_ascii_case("host") { self.host } else { None };
         host.map(|host| self.fields.at(host)).into_iter().chain(self.fields.header_values(name))
     }
 

@@ -95,7 +95,8 @@ pub(super) fn write_head(head: &RequestHead, encoder: Encoder, out: &mut Vec<u8>
     out.extend_from_slice(head.wire_target());
     if head.has_host() {
         out.extend_from_slice(b" HTTP/1.1\r\nHost: ");
-        out.extend_from_slice(head.get(Name::Host).filter(|_| head.is_tunnel()).unwrap_or(head.host_bytes()));
+        let of_tunnel = if head.is_tunnel() { head.get(Name::Host) } else { None };
+        out.extend_from_slice(of_tunnel.unwrap_or(head.host_bytes()));
         out.extend_from_slice(b"\r\n");
     } else {
         out.extend_from_slice(b" HTTP/1.1\r\n");

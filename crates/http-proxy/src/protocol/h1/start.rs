@@ -28,7 +28,10 @@ impl Start {
         B: Body<Data = Bytes> + Unpin,
         B::Error: Display,
     {
-        if let (Some(feed), Hold::No, false) = (&mut wire.feed, &wire.hold, self.has_polled_body) {
+        if let Some(feed) = &mut wire.feed
+            && matches!(wire.hold, Hold::No)
+            && !self.has_polled_body
+        {
             self.has_polled_body = true;
             let fed = feed.poll(&mut wire.out, cx, |data| self.keep(data.clone()));
             fed.map_err(|error| SendError::Broken { cause: error.into(), at: Break::RequestBody })?;
