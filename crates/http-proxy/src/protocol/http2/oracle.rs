@@ -3,10 +3,10 @@
 use super::{Driver, Error, Incoming, Limits, Pipe, Receiving, serve};
 use crate::body::Body;
 use crate::message::request::RequestHead;
-use crate::message::response::Reply;
 use crate::net::socket::Socket;
 use crate::protocol::h1::Upgraded;
 use crate::server::downstream::Downstream;
+use crate::server::handled::Handled;
 use bytes::Bytes;
 use h2::RecvStream;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, Version};
@@ -111,7 +111,7 @@ async fn ours() -> (TcpStream, oneshot::Sender<()>, JoinHandle<()>) {
                 let path = HeaderValue::from_str(&head.uri.to_string()).unwrap();
                 response.headers_mut().insert("x-path", path);
                 response.headers_mut().insert("x-method", HeaderValue::from_str(head.method.as_str()).unwrap());
-                Reply::from(response)
+                Handled::Reply(response.into())
             };
             (response, caller.begin())
         };

@@ -3,9 +3,7 @@
 use super::drive::{DriveError, Driver};
 use super::streams::Streams;
 use super::{Incoming, connection};
-use crate::body::Body;
 use crate::message::request::RequestHead;
-use crate::message::response::Reply;
 use crate::net::unacked;
 use crate::protocol::h1::Upgraded;
 use crate::protocol::h1::limits::LINGER_TIME_MAX;
@@ -14,6 +12,7 @@ use crate::scheduling::wheel::Sleep;
 use crate::server::blocked_write::BlockedWrite;
 use crate::server::close::{self, Input};
 use crate::server::downstream::{Busy, Downstream};
+use crate::server::handled::Handled;
 use std::future::{Future, poll_fn};
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
@@ -45,7 +44,7 @@ pub(crate) async fn serve<A, F>(
 ) -> Result<(), DriveError>
 where
     A: Fn(RequestHead, Incoming) -> (F, Busy),
-    F: Future<Output = Reply<Body>> + 'static,
+    F: Future<Output = Handled> + 'static,
 {
     let (socket, early) = socket.into_socket();
     let Limits { streams_max, head_bytes_max, head_timeout, strict } = limits;

@@ -11,6 +11,7 @@ use crate::body::Body;
 use crate::message::request::RequestHead;
 use crate::message::response::Reply;
 use crate::server::downstream::Busy;
+use crate::server::handled::{Handled, Handling, HeldRequest};
 use http::Method;
 use http_body::Body as _;
 use parking_lot::{Mutex, MutexGuard};
@@ -46,7 +47,7 @@ struct Place<F> {
 enum Stream<F> {
     Over,
     Handling {
-        handler_box: HandlerBox<F>,
+        handler: Handler<F>,
         busy: Option<Busy>,
         respond: Sending,
         head_only: bool,
@@ -55,7 +56,16 @@ enum Stream<F> {
     Body(Box<Pipe>),
 }
 
-impl<F: Future<Output = Reply<Body>> + 'static> Streams<F> {
+/// Where a stream's response will come from.
+enum Handler<F> {
+    Running(HandlerBox<F>),
+    /// A request that waits has no future.
+    Held(Box<dyn HeldRequest>),
+    Resumed(Handling),
+    Ended,
+}
+
+impl<F: Future<Output = Handled> + 'static> Streams<F> {
     pub(super) fn new() -> Streams<F> {
         Streams { places: Vec::new(), free: Vec::new(), ready_queue: Arc::default(), woken: Vec::new() }
     }
@@ -107,7 +117,8 @@ impl<F: Future<Output = Reply<Body>> + 'static> Streams<F> {
         incoming.expects_continue = expects_continue;
         let head_only = head.method == Method::HEAD;
         let (handling, busy) = begin(head, incoming);
-        let stream = Stream::Handling { handler_box: box_handler(handling), busy: Some(busy), respond, head_only };
+        let stream =
+            Stream::Handling { handler: Handler::Running(box_handler(handling)), busy: Some(busy), respond, head_only };
         let at = self.free.pop().unwrap_or_else(|| {
             self.places.push(Place::new(&self.ready_queue, self.places.len()));
             self.places.len() - 1
@@ -139,25 +150,23 @@ impl<F> Place<F> {
     }
 }
 
-impl<F: Future<Output = Reply<Body>> + 'static> Stream<F> {
+impl<F: Future<Output = Handled> + 'static> Stream<F> {
     /// Ready when the stream is finished. The handler is recycled as soon as it responds.
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        let (handler_box, respond) = match self {
+        let (handler, respond) = match self {
             Stream::Over => return Poll::Ready(()),
             Stream::Body(pipe) => return Pin::new(&mut **pipe).poll(cx),
-            Stream::Handling { handler_box, respond, .. } => (handler_box, respond),
+            Stream::Handling { handler, respond, .. } => (handler, respond),
         };
-        let handling = handler_box.as_mut().as_pin_mut().map(|handling| handling.poll(cx));
-        let Some(Poll::Ready(response)) = handling else {
+        let Poll::Ready(response) = handler.poll(cx) else {
             // A client that resets the stream has no more use for the response.
             let reset = ready!(respond.poll_reset(cx));
             tracing::debug!(%reset, "a stream has ended");
             return Poll::Ready(());
         };
-        let Stream::Handling { handler_box, busy, respond, head_only } = std::mem::replace(self, Stream::Over) else {
+        let Stream::Handling { busy, respond, head_only, .. } = std::mem::replace(self, Stream::Over) else {
             return Poll::Ready(());
         };
-        leave(handler_box);
         let Some(mut pipe) = send(respond, response, busy, head_only) else { return Poll::Ready(()) };
         let polled = Pin::new(&mut pipe).poll(cx);
         if polled.is_pending() {
@@ -168,8 +177,39 @@ impl<F: Future<Output = Reply<Body>> + 'static> Stream<F> {
 
     /// Cancels the handler, if any.
     fn leave(self) {
-        if let Stream::Handling { handler_box, .. } = self {
+        if let Stream::Handling { handler: Handler::Running(handler_box), .. } = self {
             leave(handler_box);
+        }
+    }
+}
+
+impl<F: Future<Output = Handled> + 'static> Handler<F> {
+    /// Waits for the response, however often the request is held.
+    #[inline]
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Reply<Body>> {
+        loop {
+            let handled = match self {
+                Handler::Running(handler_box) => {
+                    let Some(handling) = handler_box.as_mut().as_pin_mut() else { return Poll::Pending };
+                    ready!(handling.poll(cx))
+                }
+                Handler::Held(request) => {
+                    ready!(request.poll_turn(cx));
+                    if let Handler::Held(request) = std::mem::replace(self, Handler::Ended) {
+                        *self = Handler::Resumed(request.resume());
+                    }
+                    continue;
+                }
+                Handler::Resumed(handling) => ready!(handling.as_mut().poll(cx)),
+                Handler::Ended => return Poll::Pending,
+            };
+            if let Handler::Running(handler_box) = std::mem::replace(self, Handler::Ended) {
+                leave(handler_box);
+            }
+            match handled {
+                Handled::Reply(reply) => return Poll::Ready(reply),
+                Handled::Held(request) => *self = Handler::Held(request),
+            }
         }
     }
 }
@@ -377,7 +417,7 @@ mod tests {
                     if head.target() == "/wait" {
                         go.notified().await;
                     }
-                    Reply::from(Response::new(Body::full(Bytes::from_static(b"hello"))))
+                    Handled::Reply(Response::new(Body::full(Bytes::from_static(b"hello"))).into())
                 };
                 (handling, caller.begin())
             };

@@ -15,7 +15,6 @@ use crate::protocol::http2;
 use crate::server::blocked_write::{BlockedWrite, Progress};
 use crate::server::downstream::{Busy, Downstream};
 use crate::server::handled::{Handled, HeldRequest};
-use futures_util::FutureExt;
 use runtime::net::fds::Room;
 use std::future::{Future, poll_fn};
 use std::io;
@@ -169,7 +168,7 @@ impl<S: PortService> Requests<'_, S> {
                 // HTTP/2 has no `Connection: close`, and every later request would be refused too.
                 self.downstream.retire();
             }
-            (handling.then(Handled::into_reply), self.downstream.begin())
+            (handling, self.downstream.begin())
         };
         // Some clients fail their open requests at a GOAWAY. While the port is open, they would reconnect and fail again.
         let is_leaving = || self.downstream.stage.has_reached(Stage::Retired);

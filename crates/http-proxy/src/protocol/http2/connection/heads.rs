@@ -216,7 +216,7 @@ impl Connection {
         stream.length = if bare { Some(0) } else { response.length };
         stream.responded = true;
         if !stream.discards {
-            stream.response = Some(response);
+            stream.response = Some(Box::new(response));
         }
         if end_stream {
             return self.end_of_message(key);

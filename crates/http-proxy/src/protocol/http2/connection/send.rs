@@ -125,7 +125,7 @@ impl Connection {
     ) -> Poll<Result<Responded, Error>> {
         let stream = self.stream(key);
         if let Some(head) = stream.response.take() {
-            return Poll::Ready(Ok(head));
+            return Poll::Ready(Ok(*head));
         }
         if let Some(error) = stream.error {
             return Poll::Ready(Err(error));

@@ -37,7 +37,7 @@ pub(super) struct Stream {
     pub(super) unannounced: u32,
     /// The remainder of the declared content length.
     pub(super) length: Option<u64>,
-    pub(super) response: Option<Responded>,
+    pub(super) response: Option<Box<Responded>>,
     /// 1xx responses that the reader has not taken yet.
     #[expect(clippy::box_collection, reason = "rare, and each stream would be 16 bytes larger")]
     pub(super) interim: Option<Box<Vec<Responded>>>,
