@@ -2,15 +2,21 @@
 
 use crate::support::{Client, Proxies, payload};
 use bytes::Bytes;
+use futures::future::join_all;
 use http::{Response, StatusCode, Version};
 use http_proxy::client::AppProtocol;
+use std::collections::HashSet;
 use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
 use tests::support::wire::dual::{self, Call, Reply};
 use tests::support::wire::frames::{frame, kind};
 use tests::support::wire::h2c;
 use tests::support::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Semaphore;
+use tokio::time::{sleep, timeout};
 
 /// More than a stream's first window, so its end cannot arrive with its head.
 const LARGE: usize = 100_000;
@@ -192,5 +198,62 @@ async fn one_that_the_app_itself_refuses_is_not_repeated() {
         let proxies = Proxies::start(app.await).await;
         let response = Client::Http2.post(proxies.sidecar.address, LARGE).await.unwrap();
         assert_eq!((response, posts.received()), ((415, format!("{:?}", Version::HTTP_2)), 1));
+    }
+}
+
+/// An app that accepts `connections_max` connections, each after `pause`. It reads no body, and responds to each request
+/// with the number of its connection.
+async fn app_that_accepts_slowly(pause: Duration, connections_max: usize) -> SocketAddr {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    tokio::spawn(async move {
+        let places = Arc::new(Semaphore::new(connections_max));
+        for number in 0_u32.. {
+            let place = places.clone().acquire_owned().await.unwrap();
+            let (socket, _) = listener.accept().await.unwrap();
+            sleep(pause).await;
+            tokio::spawn(async move {
+                let _place = place;
+                let Ok(mut connection) = h2::server::handshake(socket).await else { return };
+                let mut open = Vec::new();
+                while let Some(Ok((request, mut respond))) = connection.accept().await {
+                    let head = Response::builder().header("connection-number", number).body(()).unwrap();
+                    open.push((request, respond.send_response(head, false) as Result<h2::SendStream<Bytes>, _>));
+                }
+            });
+        }
+    });
+    address
+}
+
+/// Begins `count` gRPC uploads at once. Returns the number of connections on which they reach the app.
+async fn connections_of_uploads(app: SocketAddr, count: usize) -> usize {
+    let proxies = Proxies::with(app, |_, options| options.app_protocol = AppProtocol::H2c).await;
+    let client = h2c::Client::open(proxies.sidecar.address).await.unwrap();
+    let upload = async || {
+        let mut request = h2c::request("POST", "/");
+        request.headers_mut().insert("content-type", "application/grpc".parse().unwrap());
+        let (response, body) = client.begin(request, false).await.unwrap();
+        (response.await.unwrap(), body)
+    };
+    let uploads = timeout(TIMEOUT, join_all((0..count).map(|_| upload()))).await.expect("all reach the app");
+    let numbers: HashSet<_> = uploads.iter().map(|(response, _)| &response.headers()["connection-number"]).collect();
+    numbers.len()
+}
+
+/// On one connection, an upload that waits for a worker would stop the upload that has the worker.
+#[tokio::test(start_paused = true)]
+async fn uploads_stay_apart_however_long_they_queue_for_a_busy_apps_connections() {
+    pace_clock();
+    let app = app_that_accepts_slowly(Duration::from_millis(100), 1000).await;
+    assert_eq!(connections_of_uploads(app, 20).await, 20);
+}
+
+#[tokio::test(start_paused = true)]
+async fn uploads_share_connections_if_the_app_accepts_no_more() {
+    pace_clock();
+    for connections_max in [1, 3] {
+        let app = app_that_accepts_slowly(Duration::ZERO, connections_max).await;
+        assert_eq!(connections_of_uploads(app, 20).await, connections_max);
     }
 }

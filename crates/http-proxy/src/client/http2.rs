@@ -36,7 +36,7 @@ pub(super) const EXCLUSIVE: Limits = Limits { streams: 1, cancels: 1, requests: 
 
 /// With this many connections to a server, streams share them although one body may stall the others.
 const SAFE_CONNECTIONS_MAX: usize = 256;
-/// The same once a request has waited this long for a new connection.
+/// The same once the server has greeted no new connection for this long while a request has waited.
 const SAFE_CONNECTION_WAIT: Duration = Duration::from_secs(1);
 /// A spare connection closes after a whole period without a stream. Twice the period is below the usual idle timeout of
 /// 5 s, so the server does not close the connection under a request.
@@ -54,8 +54,15 @@ type Servers = Mutex<HashMap<SocketAddr, Server, foldhash::fast::RandomState>>;
 struct Server {
     connections: Vec<Multiplexed>,
     /// Held while connecting: requests that come together share the connection.
-    /// Holds the connection whose SETTINGS are awaited, for the next in line.
-    gate: Arc<tokio::sync::Mutex<Option<Multiplexed>>>,
+    gate: Arc<tokio::sync::Mutex<Connecting>>,
+}
+
+/// What a request at the gate leaves for the next in line.
+#[derive(Default)]
+struct Connecting {
+    /// The connection whose SETTINGS are awaited.
+    pending: Option<Multiplexed>,
+    last_greeted: Option<Instant>,
 }
 
 #[derive(Clone)]
@@ -176,11 +183,13 @@ impl Http2 {
     ) -> Result<(Link, Stream), SendError> {
         let began = Instant::now();
         let gate = self.servers.lock().entry(address).or_default().gate.clone();
-        let mut pending = gate.lock().await;
+        let Connecting { pending, last_greeted } = &mut *gate.lock().await;
         loop {
+            // A burst of uploads may stand in line for long, although each gets its connection quickly.
+            let waited = last_greeted.map_or(began, |greeted| greeted.max(began)).elapsed();
             // Checked every tick: a server that takes one connection at a time
             // never greets a second, but streams of the first become free.
-            let takes_any = began.elapsed() >= SAFE_CONNECTION_WAIT || self.connector.fds.room() != Room::Free;
+            let takes_any = waited >= SAFE_CONNECTION_WAIT || self.connector.fds.room() != Room::Free;
             if let Some(found) = self.with_capacity(address, takes_any) {
                 return Ok(found);
             }
@@ -199,6 +208,7 @@ impl Http2 {
             };
             *pending = None;
             greeted?;
+            *last_greeted = Some(Instant::now());
             // Other requests may have filled it meanwhile. An unused one is taken
             // in any case: opening the stream then waits, or reports the close.
             if connection.state.requests.load(Ordering::Relaxed) == 0 {
