@@ -21,7 +21,7 @@ pub(crate) use streams::*;
 pub(crate) use system::*;
 
 use std::io::Write;
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -37,11 +37,17 @@ pub(crate) fn count(small: usize, full: usize) -> usize {
 }
 
 #[track_caller]
-pub(crate) fn until(what: &str, mut holds: impl FnMut() -> bool) {
+pub(crate) fn until(what: &str, holds: impl FnMut() -> bool) {
+    until_with_pauses(what, Duration::from_millis(200)..=Duration::from_secs(3), holds);
+}
+
+/// [`until`] with pauses that grow within this range.
+#[track_caller]
+pub(crate) fn until_with_pauses(what: &str, pauses: RangeInclusive<Duration>, mut holds: impl FnMut() -> bool) {
     let began = Instant::now();
     while !holds() {
         assert!(began.elapsed().as_secs() < count(150, 900) as u64, "timed out waiting for: {what}");
-        std::thread::sleep((began.elapsed() / 20).clamp(Duration::from_millis(200), Duration::from_secs(3)));
+        std::thread::sleep((began.elapsed() / 20).clamp(*pauses.start(), *pauses.end()));
     }
 }
 

@@ -22,9 +22,8 @@ fn timed_kill(pod: &Value, container: &str) -> (f64, f64) {
     let began = now();
     kill(pod, container);
     // The long pauses of `until` would excuse requests that were sent after the exit.
-    while entry.exists() {
-        std::thread::sleep(Duration::from_millis(1));
-    }
+    let pause = Duration::from_millis(1);
+    until_with_pauses("the killed process exits", pause..=pause, || !entry.exists());
     (began, now())
 }
 
