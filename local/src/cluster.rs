@@ -73,9 +73,7 @@ impl KubeFlags {
         let mut found = Vec::new();
         for (port, reply) in ports.into_iter().zip(replies) {
             let mut status: Status = match reply {
-                Reply::Response(_, body) => {
-                    serde_json::from_slice(&body).context("cannot read the autoscaler's status")?
-                }
+                Reply::Response(_, body) => read_status(&port, &body)?,
                 Reply::Error(error) => bail!(error),
                 Reply::Gone => bail!("the autoscaler is not running"),
             };
@@ -99,6 +97,15 @@ impl KubeFlags {
         }
         Ok(found)
     }
+}
+
+fn read_status(port: &Port, body: &[u8]) -> anyhow::Result<Status> {
+    serde_json::from_slice(body).or_else(|error| {
+        if serde_json::from_slice::<activator::traffic::Status>(body).is_ok() {
+            bail!("{port} is an activator's port, and not an autoscaler's; `zeroscale ui --admin {port}` can show it");
+        }
+        Err(error).context("cannot read the autoscaler's status")
+    })
 }
 
 #[cfg(feature = "kube")]

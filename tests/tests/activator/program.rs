@@ -304,3 +304,12 @@ async fn http2_connections_get_goaway_at_shutdown() {
     let ended = tokio::time::timeout(TIMEOUT, ended).await.expect("it is closed").unwrap();
     assert!(ended.is_ok() || ended.as_ref().is_err_and(h2::Error::is_go_away), "{ended:?}");
 }
+
+#[tokio::test]
+async fn status_at_its_port_says_what_can_show_it() {
+    let program = start(&[]);
+    let port = program.metrics.to_string();
+    let ended = local::instance::run_to_end(&["status", "--admin", &port]).await.unwrap();
+    assert_eq!(ended.code, Some(1));
+    assert!(ended.stderr.contains(&format!("`zeroscale ui --admin {port}`")), "{}", ended.stderr);
+}
