@@ -29,6 +29,12 @@ pub(crate) async fn body(instance: &Instance, path: &str) -> String {
     response.text.split_once("\r\n\r\n").unwrap().1.to_owned()
 }
 
+/// Asserts how often `text` is in the output. The log is written a moment after the status changes, so it waits for that.
+pub(crate) async fn assert_logged_times(instance: &Instance, text: &str, times: usize) {
+    let log = poll(TIMEOUT, async || instance.output(), |log| log.matches(text).count() >= times).await.expect(text);
+    assert_eq!(log.matches(text).count(), times, "{text} in {log}");
+}
+
 pub(crate) async fn until_logged(instance: &Instance, text: &str) {
     let logged = async || std::fs::read_to_string(instance.file("stderr")).unwrap().contains(text);
     wait_for(text, logged).await.unwrap();

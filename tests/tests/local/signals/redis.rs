@@ -2,7 +2,7 @@
 
 use super::servers::Server;
 use super::support::*;
-use crate::support::installed;
+use crate::support::{installed, until_logged};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::process::{Command, Stdio};
@@ -71,8 +71,8 @@ async fn a_list_scales_from_zero_and_back_and_the_run_replays_without_its_passwo
     let files = std::fs::read_dir(instance.file("recording")).unwrap().map(|entry| entry.unwrap().path());
     let recording: String = files.map(|file| std::fs::read_to_string(file).unwrap()).collect();
     assert_has(&recording, "Connection refused");
+    until_logged(&instance, "cannot read the trigger").await;
     let logs = instance.output();
-    assert_has(&logs, "cannot read the trigger");
     for text in [shown, recording, logs] {
         assert!(!text.contains("hunter2"), "{text}");
     }

@@ -1,6 +1,7 @@
 //! The short form: a file with `apps`.
 
 use super::*;
+use crate::support::until_logged;
 
 /// Responds with its variables, and its working directory as `cwd`.
 const APP: &str = "import http.server as h, json, os
@@ -57,7 +58,7 @@ apps:
     assert!(Request::get("").body(0).send_to("web.example", instance.address).await.unwrap().is_good());
     assert!(output(&instance, "status api").await.contains("needed by web"));
     assert!(output(&instance, "status web").await.contains("about 24.0 h"));
-    assert!(instance.output().contains("PORT is set for each pod, and cannot be changed; that line is ignored"));
+    until_logged(&instance, "PORT is set for each pod, and cannot be changed; that line is ignored").await;
     assert_eq!(variables("shell").await["GREETING"], "a b");
 
     std::fs::write(folder.join("web.env"), "SECRET=new\n").unwrap();

@@ -1,7 +1,7 @@
 //! Services that need each other, in the files of `up`.
 
 use super::*;
-use crate::support::{free_port, installed, until_logged};
+use crate::support::{assert_logged_times, free_port, installed, until_logged};
 use rustix::process::Signal;
 use std::path::Path;
 
@@ -48,7 +48,7 @@ async fn one_request_starts_a_whole_chain_at_once_and_a_cycle_reaches_zero() {
 
     instance.until_zero().await.unwrap();
     assert_eq!(served(&app), 1, "a request was faked");
-    assert_eq!(instance.output().matches("pod starting").count(), 4, "{}", instance.output());
+    assert_logged_times(&instance, "pod starting", 4).await;
 }
 
 /// A script that notes its start and its stop in `journal`. It takes a while to stop.
@@ -277,14 +277,13 @@ async fn an_app_that_exits_without_its_postgres_wakes_and_sleeps_cleanly() {
         }
     }
     instance.until_zero().await.unwrap();
+    for part in ["the app has connected", "ready to accept connections", "database system is shut down"] {
+        assert_logged_times(&instance, part, rounds).await;
+    }
     let log = instance.output();
-    let count = |part: &str| log.matches(part).count();
-    assert_eq!(count("the app has connected"), rounds, "{log}");
-    assert_eq!(count("ready to accept connections"), rounds, "{log}");
-    assert_eq!(count("database system is shut down"), rounds, "{log}");
     for part in ["exited with code", "was killed", "recovery", "was interrupted", "lock file", "terminating connection"]
     {
-        assert_eq!(count(part), 0, "{part} is in {log}");
+        assert!(!log.contains(part), "{part} is in {log}");
     }
 }
 

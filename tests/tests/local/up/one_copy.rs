@@ -119,7 +119,7 @@ async fn an_edit_that_failed_beside_the_old_copy_succeeds_once_that_sleeps() {
     until_version(&instance, "1").await;
     file.save(locking("VERSION=2", "max-scale=5"));
     until_logged(&instance, "the traffic stays where it is").await;
-    assert!(instance.output().contains("set autoscaling.knative.dev/max-scale to 1"));
+    until_logged(&instance, "set autoscaling.knative.dev/max-scale to 1").await;
     output(&instance, "sleep web").await;
     until_version(&instance, "2").await;
 }

@@ -90,8 +90,8 @@ async fn survives(name: &str, write: &str, read: &str) {
     let status = poll(PATIENCE, status, has_moved).await.unwrap();
     run(home, name, read);
     assert!(!status.contains("restarts"), "{status}");
-    let log = instance.output();
-    assert_eq!(log.contains("other machines can reach"), name == "sync", "{log}");
+    let is_exposed = |log: &String| log.contains("other machines can reach");
+    poll(TIMEOUT, async || instance.output(), |log| is_exposed(log) == (name == "sync")).await.unwrap();
 }
 
 /// The page's first code block in this language.

@@ -1,7 +1,7 @@
 //! Pods that are in the way of others: idle ones at `--max-pods`, and terminating ones with long connections.
 
 use super::*;
-use crate::support::{python, until_logged};
+use crate::support::{assert_logged_times, python, until_logged};
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -147,7 +147,7 @@ async fn of_the_starts_only_one_that_nobody_waits_for_gives_up_its_place() {
     });
     assert!(requested.await.unwrap().is_good());
     until_logged(&instance, "pod stopped pod=abandoned-").await;
-    assert_eq!(instance.output().matches("pod starting").count(), 5, "{}", instance.output());
+    assert_logged_times(&instance, "pod starting", 5).await;
 }
 
 #[tokio::test]
@@ -180,7 +180,7 @@ async fn a_forced_sleep_ends_a_start_and_all_that_wait_for_it() {
         newest["wanted"] == 0 && newest["times"].as_u64() > Some(1)
     };
     wait_for("a second decision for zero", repeated).await.unwrap();
-    assert_eq!(instance.output().matches("pod starting").count(), 1, "{}", instance.output());
+    assert_logged_times(&instance, "pod starting", 1).await;
 
     std::fs::write(instance.file("go"), "").unwrap();
     text(instance.address, "model").await;

@@ -2,7 +2,7 @@
 
 use super::stateful::{GOING_AWAY, app_command, begin, create, noted, pid, rest, websocket};
 use super::*;
-use crate::support::{python, until_logged};
+use crate::support::{assert_logged_times, python, until_logged};
 use rustix::process::{Signal, geteuid};
 use std::process::Command;
 use tests::support::local::status;
@@ -104,8 +104,7 @@ async fn at_the_limit_on_open_files_clients_are_told_so_and_edits_still_apply() 
             }
         };
         assert_eq!(refusal.field("x-zeroscale-reason"), "fd_limit", "{head}");
-        until_logged(&instance, FILE_LIMIT).await;
-        assert_eq!(instance.output().matches(FILE_LIMIT).count(), 1, "{}", instance.output());
+        assert_logged_times(&instance, FILE_LIMIT, 1).await;
 
         file.save(described(500));
         until_status_has(&instance, "cannot open 501 ports").await;

@@ -153,7 +153,7 @@ pub(super) async fn what_goes_wrong_is_named_and_passes(engine: Engine) {
         };
         assert_eq!(tokio::join!(page(&instance, "web"), ends).0, "hello");
     }
-    assert!(instance.output().contains("exited with code 138"), "{}", instance.output());
+    until_logged(&instance, "exited with code 138").await;
 
     std::os::unix::fs::chown(project.file.folder.path(), Some(1), None).unwrap();
     checked(Command::new("chmod").arg("700").arg(project.file.folder.path()));

@@ -2,7 +2,7 @@
 
 use super::owner::{IDLE, UNDISTURBED, app, is_running, until_stopped};
 use super::*;
-use crate::support::until_logged;
+use crate::support::{assert_logged_times, until_logged};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::watch;
@@ -47,7 +47,7 @@ async fn only_the_first_start_waits_for_a_port_that_never_opens(engine: Engine) 
         assert_eq!(page(&instance, "web").await, "web");
         until_stopped(engine, "ports-queue-1").await;
     }
-    assert_eq!(instance.output().matches("it has opened no exposed port").count(), 1, "{}", instance.output());
+    assert_logged_times(&instance, "it has opened no exposed port", 1).await;
 }
 
 async fn a_container_on_which_the_engine_hangs_affects_no_other(engine: Engine) {

@@ -8,6 +8,7 @@ pub(super) mod network;
 mod writing;
 
 use super::*;
+use crate::support::until_logged;
 use fastrand::Rng;
 use model::{LOOPBACK, MAIN_PORT, OFFICE, OWN, Request, SECOND_PORT, STRANGER, Setup, Version};
 use network::{responder, send};
@@ -328,6 +329,7 @@ impl Trial {
         }
         let journal = std::fs::read_to_string(self.file.folder.path().join("requests")).unwrap();
         assert_eq!(journal.lines().count(), self.served, "an app got a request that it did not respond to");
+        until_logged(&self.instance, "`false --key $(TOKEN) $(KEY)` exited with code 1").await;
         let mut texts = vec![self.instance.output()];
         let check = format!("check {}", self.file.path.display());
         for line in
@@ -337,7 +339,6 @@ impl Trial {
             assert_ne!(status.code(), Some(64), "{line}");
             texts.push(String::from_utf8([stdout, stderr].concat()).unwrap());
         }
-        assert!(texts[0].contains("`false --key $(TOKEN) $(KEY)` exited with code 1"), "{}", texts[0]);
         for text in texts {
             assert!(!text.contains(MARKER), "{text}");
         }
