@@ -48,6 +48,46 @@ fn streaming() -> Namespace {
     ns
 }
 
+/// Sticky sessions at two pods.
+struct Sessions {
+    ns: Namespace,
+    /// The pod of each session.
+    pods: Vec<Value>,
+}
+
+impl Sessions {
+    fn open() -> Sessions {
+        let ns = Namespace::new("sticky");
+        let scaled = json!({"affinity": {"sticky": true}, "scaling": {"minScale": 2, "maxScale": 2}});
+        ns.deploy(&App::new("web").scaled(scaled));
+        let mut pods = Vec::new();
+        until("sessions at both pods", || {
+            ns.exec("busybox sh -c 'busybox rm -f /tmp/*.cookies'");
+            pods = Sessions::call(&ns);
+            pods.iter().any(|pod| *pod != pods[0])
+        });
+        Sessions { ns, pods }
+    }
+
+    /// Sends a request in each session, and returns the pods that have responded.
+    fn call(ns: &Namespace) -> Vec<Value> {
+        let curl = "curl -sS --fail-with-body --max-time 120 -d x -b /tmp/$n.cookies -c /tmp/$n.cookies web";
+        let responses = ns.exec(&format!("busybox sh -ec 'for n in 1 2 3 4 5 6 7 8; do {curl}; echo; done'"));
+        responses.lines().map(|response| parse(response)["pod"].take()).collect()
+    }
+
+    fn keep_their_pods_during(&self, event: impl FnOnce() + Send) {
+        std::thread::scope(|scope| {
+            let event = scope.spawn(event);
+            while !event.is_finished() {
+                assert_eq!(Sessions::call(&self.ns), self.pods);
+                std::thread::sleep(std::time::Duration::from_secs(1));
+            }
+        });
+        assert_eq!(Sessions::call(&self.ns), self.pods);
+    }
+}
+
 /// Runs a Helm command while streams keep the old activators alive, so that both versions serve side by side.
 fn helm_with_streams_open(command: &str, streaming: &Namespace, sleeping: &Namespace) {
     for client in [Client::WebSocket, Client::Events, Client::Grpc] {
@@ -77,11 +117,13 @@ fn an_upgrade_from_release_and_its_rollback_lose_nothing_and_keep_what_was_store
     sleeping.deploy(&App::new("web"));
     sleeping.deploy(&App::new("other"));
     let streaming = streaming();
+    let sessions = Sessions::open();
     let pods = [&proxied, &direct].map(pod_names);
     let headers = [&proxied, &direct].map(forwarded_for);
 
     let upgrade =
         || helm_with_streams_open("upgrade zeroscale deploy/helm/zeroscale --reset-values", &streaming, &sleeping);
+    let upgrade = || sessions.keep_their_pods_during(upgrade);
     let mut direct_report = Value::Null;
     let proxied_report = proxied.under_load(|| direct_report = direct.under_load(upgrade));
     assert!(!list(SYSTEM, "pods", "").iter().any(runs_release));
@@ -114,6 +156,7 @@ fn an_upgrade_from_release_and_its_rollback_lose_nothing_and_keep_what_was_store
 
     // The release now gets this version's sidecars, and the statuses that this version has written.
     let roll_back = || helm_with_streams_open("rollback zeroscale", &streaming, &sleeping);
+    let roll_back = || sessions.keep_their_pods_during(roll_back);
     let proxied_report = proxied.under_load(|| direct_report = direct.under_load(roll_back));
     assert!(list(SYSTEM, "pods", "").iter().all(runs_release));
     assert_none_lost("rollback to the release, activator path", &proxied_report);
