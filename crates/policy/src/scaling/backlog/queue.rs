@@ -102,7 +102,7 @@ impl Queue<'_> {
 
         let arrivals = seconds.recent_arrivals(second);
         let may_be_overloaded = match duration {
-            Some(_) => arrivals > throughput * OVERLOAD_RATIO,
+            Some(_) => arrivals > throughput * OVERLOAD_RATIO && !self.comes_in_waves(throughput),
             None => self.inputs.starting > 0,
         };
         if may_be_overloaded {
@@ -113,6 +113,13 @@ impl Queue<'_> {
         let is_unchecked = is_settled && !self.backlog.pods_report;
         let margin = if is_settled { LEVEL_MARGIN } else { LEVEL_MARGIN_UNSETTLED };
         self.is_level(margin) || is_unchecked
+    }
+
+    /// Whether arrivals exceed `throughput` only in some seconds, and leave the backlog as it is. Clients that began
+    /// together arrive that way if their requests take equally long.
+    fn comes_in_waves(&self, throughput: f64) -> bool {
+        let [fewest, ..] = self.seconds.sorted_arrivals(self.second());
+        fewest <= throughput && self.is_level(LEVEL_MARGIN_UNSETTLED)
     }
 
     /// Whether the concurrency of the last two seconds is within the share `margin` of the current second's.

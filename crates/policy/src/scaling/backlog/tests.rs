@@ -151,6 +151,34 @@ fn only_a_backlog_that_began_at_zero_gives_up_its_pods_when_it_has_drained() {
 }
 
 #[test]
+fn clients_that_move_in_step_are_a_level_backlog_wherever_their_waves_fall() {
+    let spec = ServiceSpec { container_concurrency: 80, ..ServiceSpec::named("") };
+    let inputs = ScaleInputs { ready: 3, starting: 0, pods: true, floor: None, in_path_for: None };
+    let mut missed = Vec::new();
+    for millis in [700, 1000, 1300, 1500, 2000, 3000, 4000] {
+        for first_wave in [0, 500, 1000, 1500] {
+            let mut backlog = Backlog::new(&spec.windows);
+            backlog.assume(Profile::parse(&format!("request={millis}ms,start=3s")));
+            backlog.pods_report = true;
+            let mut load = no_load(&spec);
+            let mut is_level = false;
+            for second in 0..20 {
+                let waves = (first_wave..20_000).step_by(millis).filter(|wave| wave / 1000 == second).count();
+                load.add(at(second), 600.0, 240.0 * waves as f64);
+                if second % 2 == 0 {
+                    backlog.evaluate(&spec, &inputs, 3, &mut load, at(second));
+                    is_level |= second >= 6 && backlog.sizing.unwrap().case == Case::Level;
+                }
+            }
+            if !is_level {
+                missed.push((millis, first_wave));
+            }
+        }
+    }
+    assert_eq!(missed, []);
+}
+
+#[test]
 fn absurd_loads_and_clock_steps_do_not_panic() {
     let spec = ServiceSpec::named("");
     let odd = [f64::NAN, f64::INFINITY, -1.0, 0.0, 1e308];
