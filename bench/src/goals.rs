@@ -64,6 +64,7 @@ const NGINX: &[Peer] = &[Peer::Nginx];
 const HAPROXY: &[Peer] = &[Peer::Haproxy, Peer::OtherHaproxy];
 pub(crate) const BETTER: &[Peer] = &[Peer::Nginx, Peer::Haproxy, Peer::OtherHaproxy];
 pub(crate) const HAPROXY_PAIR: &[Peer] = &[Peer::HaproxyPair, Peer::OtherHaproxyPair];
+pub(crate) const BETTER_PAIR: &[Peer] = &[Peer::NginxPair, Peer::HaproxyPair, Peer::OtherHaproxyPair];
 
 /// CPU time of the sidecar: row, peers, goal.
 const CPU: &[(&str, &[Peer], f64)] = &[
@@ -168,7 +169,7 @@ pub(crate) fn all() -> Vec<Goal> {
             goals.push(Goal { row: row.name, measure: CPU_SATURATED.0, ours, against: HAPROXY_PAIR, at_most: 0.85 });
         }
     }
-    let ordinary = [(ordinary::INGRESS_ROWS, Peer::Ingress, BETTER), (ordinary::PAIR_ROWS, Peer::Both, HAPROXY_PAIR)];
+    let ordinary = [(ordinary::INGRESS_ROWS, Peer::Ingress, BETTER), (ordinary::PAIR_ROWS, Peer::Both, BETTER_PAIR)];
     for (rows, ours, against) in ordinary {
         goals.extend(rows.iter().map(|row| Goal {
             row: row.name,

@@ -20,6 +20,9 @@ KNATIVE_QUEUE_PROXY   a binary of Knative's queue-proxy, to measure it too
 ZEROSCALE_BIN_DIR     where ours are, instead of building them
 ";
 
+/// How the names of the rows begin whose tables `--pages` can write without the other rows.
+const GROUPS_WITH_TABLES: [&str; 4] = ["overload", "pair", "browser", "balancer"];
+
 /// See the module.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Options {
@@ -60,8 +63,9 @@ impl Options {
             }
         }
         let rounds = rounds.unwrap_or(if quick { interval::VALUES_MIN } else { 30 });
-        let have_own_tables = only.iter().all(|row: &String| row.starts_with("overload") || row.starts_with("pair"));
-        ensure!(!pages || have_own_tables, "--pages needs every row, or only the overload and pair rows");
+        let has_own_table = |row: &String| GROUPS_WITH_TABLES.iter().any(|group| row.starts_with(group));
+        let can_write = !pages || only.iter().all(has_own_table);
+        ensure!(can_write, "--pages needs every row, or only rows that begin with {}", GROUPS_WITH_TABLES.join(", "));
         Ok(Options { quick, only, rounds, peers, out, pages })
     }
 

@@ -15,6 +15,8 @@ pub(crate) struct Features {
     pub(crate) balanced: bool,
     /// Responses are long enough to gain from splicing.
     pub(crate) splicing: bool,
+    /// Request bodies are long enough to gain from larger buffers.
+    pub(crate) large_buffers: bool,
     /// Request and response buffering are off.
     pub(crate) streaming: bool,
     /// Upgrades are passed on.
@@ -38,6 +40,7 @@ impl Features {
         http2_clients: false,
         balanced: false,
         splicing: false,
+        large_buffers: false,
         streaming: false,
         websocket: false,
         access_log: false,

@@ -34,7 +34,7 @@ pub(super) fn start(peer: Peer, setup: Setup, folder: &Path) -> anyhow::Result<R
 
 /// Two in a row, each with the limit.
 pub(super) fn pair(peer: Peer, setup: Setup, folder: &Path) -> anyhow::Result<Running> {
-    let behind = between(peer, address(peer, 3), setup.protocol.app(), setup, folder)?;
+    let behind = between(peer, address(peer, 3), setup.protocol.app(), setup.behind(), folder)?;
     let mut front = between(peer, address(peer, 2), behind.address, setup, folder)?;
     front.processes.extend(behind.processes);
     Ok(front)
@@ -73,9 +73,12 @@ fn between(peer: Peer, address: SocketAddr, app: SocketAddr, setup: Setup, folde
         (features.ingress, &format!("use_backend %[req.hdr(host),lower,map_str({})]", hosts.display())),
     ];
     let optional: String = optional.iter().filter(|(on, _)| *on).map(|(_, line)| format!("  {line}\n")).collect();
+    // Buffers of 64 KiB and more cost HAProxy more CPU time again.
+    let buffer_bytes = if features.large_buffers { 32 << 10 } else { 16 << 10 };
     let text = format!(
         "global
   nbthread {workers}
+  tune.bufsize {buffer_bytes}
   maxconn 11000
   no strict-limits
 defaults

@@ -39,6 +39,7 @@ pub(crate) enum Peer {
     Haproxy,
     /// Two in a row, as the counterpart of `Both`.
     HaproxyPair,
+    NginxPair,
     /// Another version, if two are installed. The newer one is not always the faster one.
     OtherHaproxy,
     OtherHaproxyPair,
@@ -61,6 +62,11 @@ pub(crate) struct Setup {
 
 impl Setup {
     pub(crate) const HTTP1: Setup = Setup { protocol: Protocol::Http1, limit: AMPLE, features: Features::NONE };
+
+    /// The setup of a pair's second proxy, whose client is the first.
+    fn behind(self) -> Setup {
+        Setup { features: Features { ingress: false, tls: false, http2_clients: false, ..self.features }, ..self }
+    }
 }
 
 /// Spoken on both sides.
@@ -131,6 +137,7 @@ impl Peer {
             Peer::Nginx => "nginx",
             Peer::Haproxy => "HAProxy",
             Peer::HaproxyPair => "two HAProxies",
+            Peer::NginxPair => "two nginxes",
             Peer::OtherHaproxy => "other HAProxy",
             Peer::OtherHaproxyPair => "two other HAProxies",
             Peer::NginxTuned => "nginx, tuned",
@@ -146,7 +153,7 @@ impl Peer {
         match self {
             Peer::Both => "both",
             Peer::IngressBaseline => "ingress",
-            Peer::NginxTuned => "nginx",
+            Peer::NginxPair | Peer::NginxTuned => "nginx",
             Peer::Haproxy | Peer::HaproxyPair | Peer::HaproxyTuned => "haproxy",
             Peer::OtherHaproxy | Peer::OtherHaproxyPair => "haproxy",
             Peer::Knative => "knative",
@@ -166,7 +173,7 @@ impl Peer {
             Peer::Activator | Peer::Ingress | Peer::IngressBaseline => ours::missing("activator"),
             Peer::Both => ours::missing("queue-proxy").or_else(|| ours::missing("activator")),
             Peer::Local => ours::missing("zeroscale"),
-            Peer::Nginx | Peer::NginxTuned => installed("nginx"),
+            Peer::Nginx | Peer::NginxPair | Peer::NginxTuned => installed("nginx"),
             Peer::Haproxy | Peer::HaproxyPair | Peer::HaproxyTuned => installed("haproxy"),
             Peer::OtherHaproxy | Peer::OtherHaproxyPair => {
                 haproxy::program(self).is_none().then(|| "only one `haproxy` is installed".to_owned())
@@ -185,7 +192,7 @@ impl Peer {
             Some(String::from_utf8_lossy(&text).lines().next()?.to_owned())
         };
         match self {
-            Peer::Nginx | Peer::NginxTuned => said(find("nginx"), "-v").unwrap_or_default(),
+            Peer::Nginx | Peer::NginxPair | Peer::NginxTuned => said(find("nginx"), "-v").unwrap_or_default(),
             Peer::Haproxy | Peer::HaproxyPair | Peer::HaproxyTuned | Peer::OtherHaproxy | Peer::OtherHaproxyPair => {
                 said(haproxy::program(self), "-v").unwrap_or_default()
             }
@@ -215,6 +222,7 @@ impl Peer {
             Peer::HaproxyPair | Peer::OtherHaproxyPair => haproxy::pair(self, setup, folder),
             Peer::NginxTuned | Peer::HaproxyTuned => Err(anyhow::anyhow!("it is its row that starts it")),
             Peer::Nginx => nginx::start(setup, folder),
+            Peer::NginxPair => nginx::pair(setup, folder),
             Peer::Haproxy | Peer::OtherHaproxy => haproxy::start(self, setup, folder),
             Peer::Knative => knative::start(setup, folder),
             Peer::Hyper | Peer::Pingora => baselines::start(self, setup, folder),

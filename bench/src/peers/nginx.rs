@@ -14,8 +14,9 @@ const LOG_FORMAT: &str = concat!(
 const SIDECAR_LOG: &str = r#""referer":"$http_referer","protocol":"$server_protocol","trace":"$http_traceparent""#;
 const INGRESS_LOG: &str = r#""time":"$time_iso8601","request_id":"$request_id","host":"$host","route":"$server_name""#;
 
-fn config(setup: Setup, address: SocketAddr, folder: &Path) -> String {
-    let (features, app, folder) = (setup.features, setup.protocol.app(), folder.display());
+fn config(setup: Setup, address: SocketAddr, app: SocketAddr, folder: &Path) -> String {
+    let features = setup.features;
+    let folder = folder.display();
     let (module, scheme, listen) = match setup.protocol {
         Protocol::Http1 => ("proxy", "http", if features.tls { "ssl" } else { "" }),
         Protocol::Http2 => ("grpc", "grpc", "http2"),
@@ -77,10 +78,22 @@ pub(super) fn start(setup: Setup, folder: &Path) -> anyhow::Result<Running> {
         Protocol::Http1 => 9120,
         Protocol::Http2 => 9121,
     });
-    let text = config(setup, address, folder);
+    between(Peer::Nginx, address, setup.protocol.app(), setup, folder)
+}
+
+/// Two in a row. They have no limit, because nginx cannot queue requests.
+pub(super) fn pair(setup: Setup, folder: &Path) -> anyhow::Result<Running> {
+    let behind = between(Peer::NginxPair, local(9123), setup.protocol.app(), setup.behind(), folder)?;
+    let mut front = between(Peer::NginxPair, local(9122), behind.address, setup, folder)?;
+    front.processes.extend(behind.processes);
+    Ok(front)
+}
+
+fn between(peer: Peer, address: SocketAddr, app: SocketAddr, setup: Setup, folder: &Path) -> anyhow::Result<Running> {
+    let text = config(setup, address, app, folder);
     let file = folder.join("nginx.conf");
     std::fs::write(&file, text)?;
     let mut command = Command::new(crate::process::find("nginx").context("it is missing")?);
     command.arg("-p").arg(folder).arg("-e").arg("stderr").arg("-c").arg(&file);
-    Running::of(Peer::Nginx, setup, &mut command, address, folder)
+    Running::of(peer, setup, &mut command, address, folder)
 }

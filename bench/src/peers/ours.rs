@@ -99,10 +99,9 @@ pub(super) fn ingress(peer: Peer, mut setup: Setup, folder: &Path) -> anyhow::Re
             hosts = vec![String::new()];
         }
     }
-    let certificate = format!(", certificates: [{{certificate: {0}/tls.crt, key: {0}/tls.key}}]", folder.display());
     let mut snapshot = format!(
-        "revisions: []\ningress:\n  listeners: [{{port: {port}{}}}]\n  upstreams: [{{name: app, endpoints: ['{}']}}]\n  routes:\n",
-        if features.tls { &certificate } else { "" },
+        "revisions: []\ningress:\n  listeners: [{}]\n  upstreams: [{{name: app, endpoints: ['{}']}}]\n  routes:\n",
+        listener(port, setup, folder),
         setup.protocol.app(),
     );
     let guards = match features.guards {
@@ -121,6 +120,11 @@ pub(super) fn ingress(peer: Peer, mut setup: Setup, folder: &Path) -> anyhow::Re
     let mut command = activator_command(setup, &(snapshot + "...\n"), port + 1, folder)?;
     command.env("ZEROSCALE_ACCESS_LOG", features.access_log.to_string());
     Running::of(peer, setup, &mut command, local(port), folder)
+}
+
+fn listener(port: u16, setup: Setup, folder: &Path) -> String {
+    let certificate = format!(", certificates: [{{certificate: {0}/tls.crt, key: {0}/tls.key}}]", folder.display());
+    format!("{{port: {port}{}}}", if setup.features.tls { &certificate } else { "" })
 }
 
 fn activator_command(setup: Setup, snapshot: &str, port: u16, folder: &Path) -> anyhow::Result<Command> {
@@ -165,14 +169,23 @@ pub(super) fn both(setup: Setup, folder: &Path) -> anyhow::Result<Running> {
         Protocol::Http1 => 9190,
         Protocol::Http2 => 9191,
     });
-    let mut sidecar = Process::start("both-queue-proxy", &mut sidecar_command(setup, behind)?, Some(PROXY), folder)?;
+    let mut command = sidecar_command(setup.behind(), behind)?;
+    let mut sidecar = Process::start("both-queue-proxy", &mut command, Some(PROXY), folder)?;
     sidecar.listens(behind)?;
     let snapshot = format!(
         "revisions:\n- {{name: default/rev, fallback: true, containerConcurrency: {}, \
-         pods: [{{name: pod, address: '{behind}'}}]}}\n...\n",
+         pods: [{{name: pod, address: '{behind}'}}]}}\n",
         setup.limit
     );
-    let mut running = activator(setup, &snapshot, false, folder)?;
+    let mut running = if setup.features.ingress {
+        let port = 9220;
+        let route = "{name: r0, hosts: [r0.example], rules: [{backends: [{revision: default/rev}]}]}";
+        let ingress = format!("ingress: {{listeners: [{}], routes: [{route}]}}\n...\n", listener(port, setup, folder));
+        let mut command = activator_command(setup, &(snapshot + &ingress), port + 1, folder)?;
+        Running::of(Peer::Both, setup, &mut command, local(port), folder)?
+    } else {
+        activator(setup, &(snapshot + "...\n"), false, folder)?
+    };
     running.peer = Peer::Both;
     running.processes.push(sidecar);
     Ok(running)

@@ -3,7 +3,7 @@
 use super::goodput;
 use super::table::number;
 use crate::book::{Book, CPU_SATURATED, Measure};
-use crate::goals::{BETTER, HAPROXY_PAIR, Judged, Verdict, against_best};
+use crate::goals::{BETTER, BETTER_PAIR, HAPROXY_PAIR, Judged, Verdict, against_best};
 use crate::peers::Peer;
 use crate::rows::{idle_tls, latency, memory};
 use anyhow::Context;
@@ -31,7 +31,20 @@ const PAIR: &[(&str, &str)] = &[
     ("POSTs of 1 KiB, limit 10", "pair-post"),
     ("GETs, limit 1", "pair-single"),
     ("GETs of 900 clients, limit 10", "pair-crowd"),
-    ("gRPC calls, limit 10", "pair-grpc"),
+];
+
+/// The rows of ordinary traffic: label, row, and which of ours it shows.
+const ORDINARY: &[(&str, &str, Peer)] = &[
+    ("The pair: a browser's GET, in HTTP/2 over TLS", "browser-pair", Peer::Both),
+    ("The pair: a load balancer's GET", "balancer-pair", Peer::Both),
+    ("The pair: a POST of 20 kB", "balancer-post-20k", Peer::Both),
+    ("The pair: a POST of 100 kB", "balancer-post-100k", Peer::Both),
+    ("The pair: gRPC calls, limit 10", "pair-grpc", Peer::Both),
+    ("Ingress: a browser's GET", "browser", Peer::Ingress),
+    ("Ingress: a browser's GETs of 64 KiB", "browser-page", Peer::Ingress),
+    ("Ingress: a browser's upload of 100 kB", "browser-upload", Peer::Ingress),
+    ("Ingress: a load balancer's GET in HTTP/2", "balancer-h2", Peer::Ingress),
+    ("Ingress: a GET with 5 kB of headers", "balancer-5k", Peer::Ingress),
 ];
 
 /// Paths are relative to the repository's root, where `bench/compare` runs.
@@ -51,14 +64,15 @@ pub(crate) fn update_goodput(book: &Book) -> anyhow::Result<()> {
     Ok(std::fs::write("docs/goodput.svg", chart)?)
 }
 
-pub(crate) fn update_pair(book: &Book) -> anyhow::Result<()> {
-    let Some(table) = pair(book) else {
-        eprintln!(
-            "the pair in docs/reference/performance.md stays as it is, because not all of its rows were measured"
-        );
-        return Ok(());
-    };
-    replace("docs/reference/performance.md", "pair", &table)
+/// Updates each of the two tables whose rows were all measured.
+pub(crate) fn update_cpu_tables(book: &Book) -> anyhow::Result<()> {
+    for (section, table) in [("ordinary", ordinary(book)), ("pair", pair(book))] {
+        match table {
+            Some(table) => replace("docs/reference/performance.md", section, &table)?,
+            None => eprintln!("the table `{section}` stays as it is, because not all of its rows were measured"),
+        }
+    }
+    Ok(())
 }
 
 fn replace(page: &str, section: &str, table: &str) -> anyhow::Result<()> {
@@ -97,6 +111,21 @@ fn headlines(book: &Book) -> String {
         let _ = writeln!(text, "| {label} | {} |", cells.join(" | "));
     }
     text
+}
+
+/// Returns `None` if a row was not measured.
+fn ordinary(book: &Book) -> Option<String> {
+    let (measure, _unit) = CPU_SATURATED;
+    let mut text = String::from("| Load | Zeroscale | The better peer | Ratio | Zeroscale |\n");
+    let _ = writeln!(text, "|{}", " --- |".repeat(5));
+    for &(label, row, ours) in ORDINARY {
+        let peers = if ours == Peer::Both { BETTER_PAIR } else { BETTER };
+        let (best, ratios) = against_best(book, row, measure, ours, peers)?;
+        let theirs = format!("{}, {}", best.name(), median(book, row, measure, best));
+        let cells = [median(book, row, measure, ours), theirs, super::ratio(ratios), super::outcome(ratios).to_owned()];
+        let _ = writeln!(text, "| {label} | {} |", cells.join(" | "));
+    }
+    Some(text)
 }
 
 /// Returns `None` if a row was not measured.

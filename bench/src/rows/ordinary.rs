@@ -7,7 +7,7 @@ use crate::peers::{Features, Peer, Protocol, Setup};
 use crate::session::Session;
 
 const INGRESS: &[Peer] = &[Peer::Ingress, Peer::Nginx, Peer::Haproxy];
-const PAIR: &[Peer] = &[Peer::Both, Peer::HaproxyPair];
+const PAIR: &[Peer] = &[Peer::Both, Peer::NginxPair, Peer::HaproxyPair];
 
 const BALANCER_HEADERS: [(&str, &str); 7] = [
     ("X-Forwarded-For", "192.0.2.7, 198.51.100.4"),
@@ -50,6 +50,7 @@ pub(crate) const INGRESS_ROWS: &[Row] = &[
 ];
 
 pub(crate) const PAIR_ROWS: &[Row] = &[
+    row!("browser-pair", "the pair: a browser's GET, HTTP/2 over TLS, 64 connections", PAIR, browser(get(64))),
     row!("balancer-pair", "the pair: a load balancer's GET, 64 connections", PAIR, balancer(get(64))),
     row!("balancer-post-20k", "the same, POST of 20 kB", PAIR, balancer(post(20_000, 64))),
     row!("balancer-post-100k", "the same, POST of 100 kB, 16 connections", PAIR, balancer(post(100_000, 16))),
@@ -66,6 +67,7 @@ fn page() -> Work {
 fn post(bytes: usize, connections: usize) -> Work {
     let mut work = get(connections).with_headers(&[("Content-Type", "application/json")]);
     work.request.body = Some(bytes);
+    work.features.large_buffers = true;
     work
 }
 
@@ -92,7 +94,7 @@ fn noise(length: usize) -> String {
 }
 
 fn run(session: &mut Session, name: &'static str, peers: &[Peer], work: Work) -> anyhow::Result<()> {
-    let features = Features { ingress: peers == INGRESS, ..work.features };
+    let features = Features { ingress: true, ..work.features };
     let setup = Setup { features, ..Setup::HTTP1 };
     let peers = session.present(&Peer::with_other_haproxy(peers));
     let rounds = Rounds { row: name, peers: &peers, setup, sharing: Sharing::Turns };
