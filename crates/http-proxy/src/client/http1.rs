@@ -4,7 +4,7 @@ use super::connect::Connector;
 use super::resets::Resets;
 use crate::body::Body;
 use crate::client::idle::{IDLE_MAX, IdleLimit, Stake};
-use crate::protocol::h1::Connection;
+use crate::protocol::h1::{Connection, release_buffers};
 use parking_lot::Mutex;
 use policy::admission::retry::Failure;
 use runtime::net::fds::Taken;
@@ -213,6 +213,7 @@ impl Http1 {
         let now = Instant::now();
         let mut servers = self.servers.lock();
         let mut due = None;
+        let mut has_closed_any = false;
         for (address, server) in &mut servers.by_address {
             let Server { idle, limit, .. } = server;
             idle.retain(|idle| {
@@ -223,6 +224,7 @@ impl Http1 {
                 }
                 let is_kept = open && age < IDLE_MAX;
                 if !is_kept {
+                    has_closed_any = true;
                     tracing::debug!(%address, ?age, by_upstream = !open, "an idle connection was closed");
                 }
                 is_kept
@@ -231,6 +233,10 @@ impl Http1 {
             due = due.into_iter().chain(oldest).min();
         }
         servers.watched = due.is_some();
+        if has_closed_any && due.is_none() {
+            // The traffic has ended, and a burst may have left megabytes of buffers.
+            release_buffers();
+        }
         due
     }
 }

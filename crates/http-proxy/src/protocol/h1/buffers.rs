@@ -71,6 +71,11 @@ fn keep(mut buffer: BytesMut) {
     let _ = KEPT.try_with(|kept| kept.borrow_mut().give(buffer));
 }
 
+/// Frees the buffers that this thread keeps.
+pub(crate) fn release() {
+    KEPT.take();
+}
+
 impl Kept {
     fn take(&mut self, class: usize) -> Option<BytesMut> {
         if self.free[class].is_empty()

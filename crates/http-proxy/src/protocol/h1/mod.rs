@@ -49,6 +49,7 @@ mod start;
 mod syntax;
 mod upgrade;
 
+pub(crate) use buffers::release as release_buffers;
 pub use client::{Call, Connection};
 pub(crate) use date::now as date;
 pub use error::BodyError;
