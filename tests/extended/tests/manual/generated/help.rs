@@ -6,7 +6,6 @@ use std::process::Command;
 use tests::support::binaries;
 
 /// A flag, an argument, a variable or a subcommand.
-#[derive(Clone)]
 struct Item {
     heading: String,
     name: String,
@@ -78,31 +77,65 @@ fn tables(items: &[Item], first_column: &str) -> String {
     text
 }
 
-/// `up` and `check` share most flags with the command before them, so only their own have rows.
+/// Removes the items that `earlier` has too, and returns them.
+fn take_repeated(items: &mut Vec<Item>, earlier: &[Item]) -> Vec<Item> {
+    let earlier_rows = Vec::from_iter(earlier.iter().map(Item::row));
+    items.extract_if(.., |item| earlier_rows.contains(&item.row())).collect()
+}
+
+/// The flags or variables of the items, as a list for a sentence.
+fn names<'a>(items: impl IntoIterator<Item = &'a Item>) -> String {
+    let is_name = |word: &&str| word.starts_with("--") || word.starts_with(char::is_uppercase);
+    let names = items.into_iter().filter_map(|item| item.name.split([' ', '[']).find(is_name));
+    Vec::from_iter(names.map(code)).join(", ")
+}
+
+/// Replaces the rows that the section `other` has too by a sentence that names them.
+fn refer_to(other: &str, earlier: &[Item], items: &mut Vec<Item>) -> String {
+    let repeated = take_repeated(items, earlier);
+    format!("It shares these with [`{other}`](#{other}): {}.\n\n", names(&repeated))
+}
+
+/// Replaces the rows that the command `other` has too by a sentence that names the missing ones.
+fn inherit_from(other: &str, items: &mut Vec<Item>) -> String {
+    let earlier = help("zeroscale", &[other]);
+    let lacking = names(earlier.iter().filter(|item| items.iter().all(|it| it.name != item.name)));
+    let except = if lacking.is_empty() { lacking } else { format!(", except {lacking}") };
+    take_repeated(items, &earlier);
+    format!("It takes the flags of [`{other}`](#{other}){except}.\n\n")
+}
+
+/// Replaces the rows that the table of settings has too by a sentence that names them.
+fn refer_to_settings(items: &mut Vec<Item>) -> String {
+    let is_setting = |item: &mut Item| model::settings::ALL.iter().any(|setting| setting.help == item.row()[2]);
+    let settings = Vec::from_iter(items.extract_if(.., is_setting));
+    format!("These flags are [settings](settings.md): {}.\n\n", names(&settings))
+}
+
 pub(super) fn of_commands() -> String {
     let mut text = String::new();
-    let mut previous = (String::new(), Vec::new());
     for command in help("zeroscale", &[]) {
-        let all = help("zeroscale", &[&command.name]);
+        let mut items = help("zeroscale", &[&command.name]);
         text += &format!("## `{}`\n\n{}.\n\n", command.name, command.text.trim());
-        let mut own = all.clone();
-        if matches!(&*command.name, "up" | "check") {
-            let (name, earlier): &(String, Vec<Item>) = &previous;
-            let earlier_rows = Vec::from_iter(earlier.iter().map(Item::row));
-            own.retain(|item| !earlier_rows.contains(&item.row()));
-            let lacking = earlier.iter().filter(|item| all.iter().all(|it| it.name != item.name));
-            let flags = lacking.filter_map(|item| item.name.split(' ').find(|word| word.starts_with("--")));
-            let except = Vec::from_iter(flags.map(code)).join(", ");
-            let except = if except.is_empty() { except } else { format!(", except {except}") };
-            text += &format!("It takes the flags of [`{name}`](#{name}){except}.\n\n");
-        }
-        own.iter_mut().filter(|item| item.heading == "Arguments").for_each(|item| item.heading = "Options".to_owned());
-        text += &tables(&own, "Flag");
-        previous = (command.name, all);
+        text += &match &*command.name {
+            "run" => refer_to_settings(&mut items),
+            "up" => inherit_from("run", &mut items),
+            "check" => inherit_from("up", &mut items),
+            "why" | "record" | "ui" => refer_to("status", &help("zeroscale", &["status"]), &mut items),
+            _ => String::new(),
+        };
+        let arguments = items.iter_mut().filter(|item| item.heading == "Arguments");
+        arguments.for_each(|item| item.heading = "Options".to_owned());
+        text += &tables(&items, "Flag");
     }
     text
 }
 
 pub(super) fn of_server(program: &str) -> String {
-    format!("## `{program}`\n\n{}", tables(&help(program, &[]), "Name"))
+    let mut items = help(program, &[]);
+    let mut text = format!("## `{program}`\n\n");
+    if program == "queue-proxy" {
+        text += &refer_to("activator", &help("activator", &[]), &mut items);
+    }
+    text + &tables(&items, "Name")
 }

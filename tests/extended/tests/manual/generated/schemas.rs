@@ -12,9 +12,18 @@ pub(super) fn of_scaled_service() -> String {
     for (part, depth) in [("spec", 3), ("status", 1)] {
         let mut rows = Vec::new();
         add_fields("", &schema[part], depth, &mut rows);
-        text += &format!("## `{part}`\n\n{}", table(["Field", "Default", "Meaning"], rows));
+        text += &format!("## `{part}`\n\n");
+        let settings = Vec::from_iter(rows.extract_if(.., |row| is_setting(&row[0])).map(|[name, ..]| name));
+        if !settings.is_empty() {
+            text += &format!("These fields are [settings](settings.md): {}.\n\n", settings.join(", "));
+        }
+        text += &table(["Field", "Default", "Meaning"], rows);
     }
     text
+}
+
+fn is_setting(field: &str) -> bool {
+    model::settings::ALL.iter().any(|setting| code(setting.resource) == field)
 }
 
 fn add_fields(parent: &str, schema: &Value, depth: usize, rows: &mut Vec<[String; 3]>) {
