@@ -63,7 +63,7 @@ const FLOOR: &[Peer] = &[Peer::Floor];
 const NGINX: &[Peer] = &[Peer::Nginx];
 const HAPROXY: &[Peer] = &[Peer::Haproxy, Peer::OtherHaproxy];
 pub(crate) const BETTER: &[Peer] = &[Peer::Nginx, Peer::Haproxy, Peer::OtherHaproxy];
-pub(crate) const HAPROXY_PAIR: &[Peer] = &[Peer::HaproxyPair, Peer::OtherHaproxyPair];
+const HAPROXY_PAIR: &[Peer] = &[Peer::HaproxyPair, Peer::OtherHaproxyPair];
 pub(crate) const BETTER_PAIR: &[Peer] = &[Peer::NginxPair, Peer::HaproxyPair, Peer::OtherHaproxyPair];
 
 /// CPU time of the sidecar: row, peers, goal.

@@ -145,7 +145,7 @@ fn compare(options: Options) -> anyhow::Result<ExitCode> {
     tell(&text);
     if options.pages {
         report::page::update_goodput(book)?;
-        report::page::update_cpu_tables(book)?;
+        report::page::update_ordinary(book)?;
     }
     if options.pages && options.only.is_empty() {
         report::page::update_results(book, &judged, &second_load)?;

@@ -3,7 +3,7 @@
 use super::goodput;
 use super::table::number;
 use crate::book::{Book, CPU_SATURATED, Measure};
-use crate::goals::{BETTER, BETTER_PAIR, HAPROXY_PAIR, Judged, Verdict, against_best};
+use crate::goals::{BETTER, BETTER_PAIR, Judged, Verdict, against_best};
 use crate::peers::Peer;
 use crate::rows::{idle_tls, latency, memory};
 use anyhow::Context;
@@ -22,15 +22,6 @@ const HEADLINES: &[(&str, &str, Measure, Peer)] = &[
     ("Ingress: CPU per WebSocket message and reply", "ingress-websocket", CPU_SATURATED, Peer::Ingress),
     ("Ingress: CPU per stream of 20 server-sent events", "ingress-sse", CPU_SATURATED, Peer::Ingress),
     ("Ingress: memory with 10,000 idle TLS connections", "idle-tls", idle_tls::RESIDENT, Peer::Ingress),
-];
-
-/// The label and the name of each row of the pair.
-const PAIR: &[(&str, &str)] = &[
-    ("GETs without a limit", "pair"),
-    ("GETs, limit 10", "pair-queued"),
-    ("POSTs of 1 KiB, limit 10", "pair-post"),
-    ("GETs, limit 1", "pair-single"),
-    ("GETs of 900 clients, limit 10", "pair-crowd"),
 ];
 
 /// The rows of ordinary traffic: label, row, and which of ours it shows.
@@ -64,15 +55,12 @@ pub(crate) fn update_goodput(book: &Book) -> anyhow::Result<()> {
     Ok(std::fs::write("docs/goodput.svg", chart)?)
 }
 
-/// Updates each of the two tables whose rows were all measured.
-pub(crate) fn update_cpu_tables(book: &Book) -> anyhow::Result<()> {
-    for (section, table) in [("ordinary", ordinary(book)), ("pair", pair(book))] {
-        match table {
-            Some(table) => replace("docs/reference/performance.md", section, &table)?,
-            None => eprintln!("the table `{section}` stays as it is, because not all of its rows were measured"),
-        }
-    }
-    Ok(())
+pub(crate) fn update_ordinary(book: &Book) -> anyhow::Result<()> {
+    let Some(table) = ordinary(book) else {
+        eprintln!("the table of ordinary traffic stays as it is, because not all of its rows were measured");
+        return Ok(());
+    };
+    replace("docs/reference/performance.md", "ordinary", &table)
 }
 
 fn replace(page: &str, section: &str, table: &str) -> anyhow::Result<()> {
@@ -128,25 +116,6 @@ fn ordinary(book: &Book) -> Option<String> {
     Some(text)
 }
 
-/// Returns `None` if a row was not measured.
-fn pair(book: &Book) -> Option<String> {
-    let (measure, _unit) = CPU_SATURATED;
-    let mut text = String::from(
-        "| Load | Two HAProxies | Activator and sidecar | Ratio | `zeroscale run` | Ratio |\n\
-         | --- | --- | --- | --- | --- | --- |\n",
-    );
-    for &(label, row) in PAIR {
-        let (best, _) = against_best(book, row, measure, Peer::Both, HAPROXY_PAIR)?;
-        let mut cells = vec![median(book, row, measure, best)];
-        for ours in [Peer::Both, Peer::Local] {
-            let (_, ratios) = against_best(book, row, measure, ours, &[best])?;
-            cells.extend([median(book, row, measure, ours), super::ratio(ratios)]);
-        }
-        let _ = writeln!(text, "| {label} | {} |", cells.join(" | "));
-    }
-    Some(text)
-}
-
 fn goals(book: &Book, judged: &[Judged], second_load: &[Judged]) -> String {
     let mut text = format!(
         "Goals: {}.\n\n\
@@ -163,8 +132,10 @@ fn goals(book: &Book, judged: &[Judged], second_load: &[Judged]) -> String {
             Verdict::Met => String::new(),
             other => format!(" **{}**", other.text()),
         };
+        // A row of the pair has a second result, for `zeroscale run`.
+        let is_beside_pair = goal.ours == Peer::Local && goal.against.is_some();
         let cells = [
-            goal.row.to_owned(),
+            if is_beside_pair { format!("{}, `run`", goal.row) } else { goal.row.to_owned() },
             goal.measure.trim_end_matches(", saturated").to_owned(),
             goal.against.map(Peer::name).unwrap_or_default().to_owned(),
             result,
