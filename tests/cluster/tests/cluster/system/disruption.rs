@@ -118,7 +118,9 @@ fn a_crash_fails_only_its_own_requests_on_own_node() {
         println!("figure: killed {container}, {path} path: {report}");
         let failures = report["failures"].as_object().unwrap();
         let was_sent = |error: &String| error.contains("after sending") || error.contains("reset_before_answer");
-        assert!(failures.keys().all(was_sent), "{report}");
+        // An activator takes the connections that it has accepted with it, also those whose client has yet to write.
+        let was_accepted = |error: &String| container == "activator" && error.contains("closed before the request");
+        assert!(failures.keys().all(|error| was_sent(error) || was_accepted(error)), "{report}");
         assert!(failures.values().filter_map(Value::as_u64).sum::<u64>() <= most, "{report}");
     }
 }
