@@ -31,7 +31,6 @@ mod services {
     mod trust;
     mod twin;
     mod twin_with_claim;
-    mod twin_with_clients;
     mod twin_with_state;
     mod twin_with_streams;
     mod wake_rules;
@@ -54,6 +53,7 @@ mod system {
     mod slow_api;
     mod tenants;
     mod tutorial;
+    mod twin_with_clients;
     mod upgrade;
 }
 mod without_nodes;
