@@ -6,7 +6,7 @@ use crate::process::find;
 use crate::turns::{self, Finished};
 use anyhow::{Context, bail};
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
@@ -144,7 +144,7 @@ impl Work {
     }
 
     /// Unlike wrk, oha lets us check the size of the bodies.
-    pub(crate) fn oha(&self, to: SocketAddr, time: Duration) -> anyhow::Result<Client> {
+    pub(crate) fn oha(&self, to: SocketAddr, time: Duration, folder: &Path) -> anyhow::Result<Client> {
         let mut command = Command::new(find("oha").context("oha is missing")?);
         command.env(OPENSSL_DEFAULTS.0, OPENSSL_DEFAULTS.1).args([
             "--no-tui",
@@ -160,8 +160,22 @@ impl Work {
                 _ => command.arg("-H").arg(format!("{name}: {value}")),
             };
         }
+        if let Some(length) = self.request.body {
+            command.args(["-m", "POST", "-D"]).arg(self.write_body(length, folder)?);
+        }
         command.arg(self.url(to));
         Ok(Client { command, time, format: Format::Oha { body_bytes: self.request.expected as u64 } })
+    }
+
+    /// Returns the file, for a client that reads the request's body from one.
+    fn write_body(&self, length: usize, folder: &Path) -> std::io::Result<PathBuf> {
+        let file = folder.join("body");
+        let body = match self.request.grpc {
+            true => crate::direct::http2::message(length).to_vec(),
+            false => vec![b'x'; length],
+        };
+        std::fs::write(&file, body)?;
+        Ok(file)
     }
 
     fn url(&self, to: SocketAddr) -> String {
@@ -177,13 +191,7 @@ impl Work {
             command.arg("-H").arg(format!("{name}: {value}"));
         }
         if let Some(length) = self.request.body {
-            let file = folder.join("body");
-            let body = match self.request.grpc {
-                true => crate::direct::http2::message(length).to_vec(),
-                false => vec![b'x'; length],
-            };
-            std::fs::write(&file, body)?;
-            command.arg("-d").arg(file);
+            command.arg("-d").arg(self.write_body(length, folder)?);
         }
         command.arg(self.url(to));
         Ok(Client { command, time, format: Format::H2load })

@@ -111,10 +111,12 @@ fn run(session: &mut Session, name: &'static str, traffic: Traffic, features: Fe
         return Ok(());
     }
     let time = Duration::from_millis(if session.options.quick { 200 } else { 1000 });
-    let running = rounds.start(session, |to, time| work.oha(to, time))?;
+    let running = rounds.start(session, |to, time| work.oha(to, time, &folder))?;
     for round in 0..session.fewest_rounds() {
         for index in session.shuffled(running.len()) {
-            rounds.measure(session, &running[index..=index], round, [CPU_OHA, USER_OHA], |to| work.oha(to, time))?;
+            rounds.measure(session, &running[index..=index], round, [CPU_OHA, USER_OHA], |to| {
+                work.oha(to, time, &folder)
+            })?;
         }
     }
     Ok(())
