@@ -119,7 +119,8 @@ pub(super) fn of_commands() -> String {
         text += &format!("## `{}`\n\n{}.\n\n", command.name, command.text.trim());
         text += &match &*command.name {
             "run" => refer_to_settings(&mut items),
-            "up" => inherit_from("run", &mut items),
+            "up" => inherit_from("run", &mut items) + &refer_to_settings(&mut items),
+            "restart" => inherit_from("sleep", &mut items),
             "check" => inherit_from("up", &mut items),
             "why" | "record" | "ui" => refer_to("status", &help("zeroscale", &["status"]), &mut items),
             _ => String::new(),
@@ -131,11 +132,23 @@ pub(super) fn of_commands() -> String {
     text
 }
 
-pub(super) fn of_server(program: &str) -> String {
+/// A program's items, with each variable that only stands for a flag in the row of that flag, as clap has them.
+fn server_help(program: &str) -> Vec<Item> {
     let mut items = help(program, &[]);
+    let aliases = Vec::from_iter(items.extract_if(.., |item| item.text.contains("The same as --")));
+    for alias in aliases {
+        let flag = alias.text.split(' ').find(|word| word.starts_with("--"));
+        let item = items.iter_mut().find(|item| item.name.split(' ').next() == flag).unwrap();
+        item.text += &format!(" [env: {}]", alias.name);
+    }
+    items
+}
+
+pub(super) fn of_server(program: &str) -> String {
+    let mut items = server_help(program);
     let mut text = format!("## `{program}`\n\n");
     if program == "queue-proxy" {
-        text += &refer_to("activator", &help("activator", &[]), &mut items);
+        text += &refer_to("activator", &server_help("activator"), &mut items);
     }
     text + &tables(&items, "Name")
 }

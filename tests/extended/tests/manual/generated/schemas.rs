@@ -4,22 +4,52 @@ use super::{code, table};
 use crate::read;
 use serde_json::Value;
 
+const HEADINGS: [&str; 3] = ["Field", "Default", "Meaning"];
+
+/// The fields of the status that are for users. The others are what the controller must remember.
+const REPORTED: [&str; 13] = [
+    "adoptedPods",
+    "appAddress",
+    "binding",
+    "conditions",
+    "defaults",
+    "doze",
+    "lastDecision",
+    "members",
+    "observedGeneration",
+    "path",
+    "readyReplicas",
+    "sharedClaim",
+    "state",
+];
+
 pub(super) fn of_scaled_service() -> String {
     let definition: Value = serde_saphyr::from_str(&read("deploy/helm/zeroscale/templates/crd.yaml")).unwrap();
     let schema = &definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"];
-    let mut text = String::new();
+    let [mut spec, mut status] = [Vec::new(), Vec::new()];
+    add_fields("", &schema["spec"], 3, &mut spec);
     // Only Zeroscale reads the inner fields of the status.
-    for (part, depth) in [("spec", 3), ("status", 1)] {
-        let mut rows = Vec::new();
-        add_fields("", &schema[part], depth, &mut rows);
-        text += &format!("## `{part}`\n\n");
-        let settings = Vec::from_iter(rows.extract_if(.., |row| is_setting(&row[0])).map(|[name, ..]| name));
-        if !settings.is_empty() {
-            text += &format!("These fields are [settings](settings.md): {}.\n\n", settings.join(", "));
-        }
-        text += &table(["Field", "Default", "Meaning"], rows);
-    }
-    text
+    add_fields("", &schema["status"], 1, &mut status);
+    let mut text = "## `spec`\n\n".to_owned();
+    text += &format!("These fields are [settings](settings.md): {}.\n\n", take_names(&mut spec, is_setting));
+    text += &format!("[Triggers](triggers.md#fields) describes {}.\n\n", take_names(&mut spec, is_of_triggers));
+    text += &table(HEADINGS, spec);
+    text += "## `status`\n\n";
+    text += &format!("Zeroscale keeps its own records in {}.\n\n", take_names(&mut status, is_record));
+    text + &table(HEADINGS, status)
+}
+
+/// Removes the rows of some fields, and returns their names as a list for a sentence.
+fn take_names(rows: &mut Vec<[String; 3]>, is_taken: fn(&str) -> bool) -> String {
+    Vec::from_iter(rows.extract_if(.., |row| is_taken(&row[0])).map(|[name, ..]| name)).join(", ")
+}
+
+fn is_of_triggers(field: &str) -> bool {
+    ["`triggers", "`fallback", "`pollingInterval", "`cooldownPeriod"].iter().any(|start| field.starts_with(start))
+}
+
+fn is_record(field: &str) -> bool {
+    REPORTED.iter().all(|name| code(name) != field)
 }
 
 fn is_setting(field: &str) -> bool {
