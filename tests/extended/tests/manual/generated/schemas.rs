@@ -6,21 +6,24 @@ use serde_json::Value;
 
 const HEADINGS: [&str; 3] = ["Field", "Default", "Meaning"];
 
-/// The fields of the status that are for users. The others are what the controller must remember.
-const REPORTED: [&str; 13] = [
-    "adoptedPods",
-    "appAddress",
-    "binding",
-    "conditions",
-    "defaults",
-    "doze",
-    "lastDecision",
-    "members",
-    "observedGeneration",
-    "path",
-    "readyReplicas",
-    "sharedClaim",
-    "state",
+/// The fields of the status that only Zeroscale reads.
+const RECORDS: [&str; 16] = [
+    "additionalRoutes",
+    "clientAffinity",
+    "fixedMembers",
+    "keptAwake",
+    "lastPod",
+    "needs",
+    "restrictedAddresses",
+    "serviceSelector",
+    "sidecarBlocked",
+    "sidecarFallback",
+    "sidecarProven",
+    "singleReplica",
+    "template",
+    "templateLabels",
+    "uid",
+    "unbound",
 ];
 
 pub(super) fn of_scaled_service() -> String {
@@ -49,7 +52,7 @@ fn is_of_triggers(field: &str) -> bool {
 }
 
 fn is_record(field: &str) -> bool {
-    REPORTED.iter().all(|name| code(name) != field)
+    RECORDS.iter().any(|name| code(name) == field)
 }
 
 fn is_setting(field: &str) -> bool {
