@@ -26,9 +26,9 @@ cluster *arguments:
 ci *arguments:
     bash .ci/run "$@"
 
-# Build the rustdoc of the crates that the programs use, with hidden and private items
+# Build the rustdoc of the crates
 doc:
-    tests/rustdoc
+    cargo doc --locked --no-deps
 
 # Check the dependencies against published advisories
 advisories:

@@ -20,7 +20,6 @@ pub(crate) const HELD_BYTES_DEFAULT: usize = 64 << 20;
 
 /// An activator's settings. The defaults are those of `zeroscale run`.
 #[derive(Clone)]
-#[non_exhaustive]
 pub struct Config {
     /// The activator's pod name, which is sent in every stat.
     pub pod_name: Arc<str>,
@@ -45,7 +44,7 @@ pub struct Config {
     /// Which peers may set internal and forwarding headers.
     pub trust: Trust,
     /// Replaces `trust` on the ports of a service that passes `X-Forwarded-For` on.
-    pub service_trust: Option<Trust>,
+    pub(crate) service_trust: Option<Trust>,
     /// The limits on client connections.
     pub serve: Settings,
     /// Strict mode behaves as Knative's activator does.
@@ -72,38 +71,30 @@ pub struct Config {
     /// The CA certificates for verifying pods. If they are set, pods at Knative's TLS ports are reached over TLS.
     pub pod_roots: Option<Roots>,
     /// The callback for a revision's first request. Without one, the activator logs the request that wakes a revision.
-    #[doc(hidden)]
     pub on_first_request: Option<FirstRequestListener>,
     /// The callback for an app's own 503 to a request that has waited for a wake-up.
-    #[doc(hidden)]
     pub on_unavailable_wake: Option<RevisionListener>,
     /// A test that distinguishes the sockets of apps from those of other local clients. It is set if apps run as the
     /// activator's user.
-    #[doc(hidden)]
     pub may_be_app: Option<SocketTest>,
 }
 
 /// Returns whether an app may be holding the socket with this inode.
-#[doc(hidden)]
 pub type SocketTest = Arc<dyn Fn(u32) -> bool + Send + Sync>;
 
 /// A callback that gets a description of the first request for an idle revision. It runs on the request path.
-#[doc(hidden)]
 pub type FirstRequestListener = Arc<dyn Fn(&RevisionId, String) + Send + Sync>;
 
 /// A callback that runs on the request path.
-#[doc(hidden)]
 pub type RevisionListener = Arc<dyn Fn(&RevisionId) + Send + Sync>;
 
 /// A platform's routes, and where their ports listen.
 #[derive(Clone)]
-#[non_exhaustive]
 pub struct Routes {
-    pub config: watch::Receiver<Arc<RouteConfig>>,
+    pub(crate) config: watch::Receiver<Arc<RouteConfig>>,
     /// The address on which the ingress ports listen.
-    pub bind: IpAddr,
+    pub(crate) bind: IpAddr,
     /// In a container whose ports only its host can reach, the addresses from which the host connects.
-    #[doc(hidden)]
     pub host_addresses: Vec<IpAddr>,
 }
 
@@ -119,7 +110,6 @@ pub type AddressFilter = Arc<dyn Fn(&str, IpAddr) -> Option<&'static str> + Send
 /// The addresses at which a route's auth server may be. There is no default, because a route's author could
 /// otherwise reach whatever the activator can.
 #[derive(Clone)]
-#[non_exhaustive]
 pub enum AuthServers {
     /// Every address is refused. This is the setting until a platform chooses another.
     Nowhere,
@@ -146,7 +136,7 @@ pub struct Cluster {
     /// The cluster's DNS domain, such as `cluster.local`.
     pub domain: Arc<str>,
     /// The activator's IP address (`POD_IP`), by which it finds itself among a revision's activators.
-    pub address: Arc<str>,
+    pub(crate) address: Arc<str>,
     /// How the activator probes pods for readiness.
     pub probing: probing::Settings,
 }

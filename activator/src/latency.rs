@@ -14,7 +14,6 @@ pub(crate) struct Latency(Option<Box<Histogram<u64>>>);
 /// The percentiles of a revision's times since the activator started.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
-#[non_exhaustive]
 pub struct Percentiles {
     /// The number of times that were measured.
     pub count: u64,

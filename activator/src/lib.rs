@@ -4,7 +4,6 @@
 //! `proxy` is the request path. It finds a `revision` through `routing`, which follows the platform's
 //! snapshots. `probing` learns which pods are ready, and [`stats`] reports the load to the autoscaler.
 
-#[doc(hidden)]
 pub mod config;
 mod drain;
 pub mod env;
@@ -13,40 +12,32 @@ mod guards;
 mod health;
 pub mod keeper;
 mod latency;
-#[doc(hidden)]
 pub mod memory_limit;
 mod metrics;
 mod ports;
 mod probing;
 mod proxy;
-mod released;
 mod revision;
 mod routing;
-#[doc(hidden)]
-pub mod serve;
+mod serve;
 pub mod stats;
 mod sync;
 pub mod traffic;
 
-pub use config::Cluster;
-pub use env::ingress::IngressSettings;
-pub use released::config::Config;
-pub use released::{Links, run};
-/// The paths of release 0.1.
-#[doc(hidden)]
-pub use stats::{grpc as uplink, websocket as link};
-
 use arc_swap::ArcSwap;
+pub use config::{Cluster, Config};
+pub use env::ingress::IngressSettings;
 use http_proxy::message::headers::NamePeer;
 use http_proxy::message::trust::Trust;
 use http_proxy::server::downstream::Downstream;
 use http_proxy::server::serve::Port;
 use model::moment::Moment;
 use model::revision::RevisionId;
-use model::world::Holding;
+use model::service::Holding;
 use observe::Observer;
 use runtime::shutdown::Shutdown;
 use runtime::telemetry::stats::StatSink;
+pub use serve::{Links, run};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -74,7 +65,7 @@ pub struct Activator {
 /// Every held request has an [`Activator`], so these fields are behind a single pointer to keep that handle small.
 struct Scope {
     state: Arc<Shared>,
-    config: Arc<config::Config>,
+    config: Arc<Config>,
     listener: Listener,
 }
 
@@ -158,9 +149,6 @@ struct Shared {
     terminating: CancellationToken,
     /// Ends upgraded connections: first with a close frame, then by dropping them.
     tunnels: Shutdown,
-    /// The current value of [`config::Config::time_out_mute_tunnels`]. [`Activator::time_out_mute_tunnels`] can turn it
-    /// on while the listeners are open.
-    time_out_mute_tunnels: AtomicBool,
     /// Notified when a request is queued for a revision without pods. It wakes the task in [`stats::repeat`].
     waits: Notify,
     tracked: stats::tracked::Tracked,
@@ -168,8 +156,6 @@ struct Shared {
     retirement: Arc<revision::retirement::Retirement>,
     /// See [`Activator::is_synced`].
     synced: AtomicBool,
-    /// The settings that were passed to the setters in [`released`].
-    released: released::Inputs,
     hasher: guards::passwords::Hasher,
     rates: guards::limits::Rates,
     /// Whether the warning about a proxy that is not listed as trusted has been logged.
@@ -214,15 +200,13 @@ pub struct RevisionLoad {
 
 impl Activator {
     /// Returns the revision that a host leads to, if the activator knows one.
-    #[doc(hidden)]
     pub fn revision_for_host(&self, host: &str) -> Option<model::revision::RevisionId> {
         self.shared.table.load().revisions.for_host(host).map(|revision| revision.id.clone())
     }
 
-    /// Creates an activator without revisions; [`serve::run`] adds them. It reports to `stats` every second and
+    /// Creates an activator without revisions; [`run`] adds them. It reports to `stats` every second and
     /// on a first request, and lists in `holding` the terminating pods that still serve its requests.
-    #[doc(hidden)]
-    pub fn with_config(mut config: config::Config, stats: StatSink, holding: watch::Sender<Arc<Holding>>) -> Activator {
+    pub fn new(mut config: Config, stats: StatSink, holding: watch::Sender<Arc<Holding>>) -> Activator {
         config.ingress = config.ingress.without_blanket_trust();
         let shared = Arc::new(Shared {
             behavior: config::Behavior::new(&config),
@@ -240,7 +224,6 @@ impl Activator {
             pending_pokes: stats::report::PendingPokes::default(),
             retirement: revision::retirement::Retirement::new(holding),
             synced: AtomicBool::new(false),
-            released: released::Inputs::default(),
             hasher: guards::passwords::Hasher::default(),
             rates: guards::limits::Rates::default(),
             warned_of_proxy: AtomicBool::new(false),
@@ -248,7 +231,6 @@ impl Activator {
             successors: ArcSwap::default(),
             keeper: keeper::Client::default(),
             provided_sockets: Default::default(),
-            time_out_mute_tunnels: AtomicBool::new(config.time_out_mute_tunnels),
             replaced_observer: OnceLock::new(),
             observer: config.observer.clone(),
         });
@@ -308,20 +290,17 @@ impl Activator {
     }
 
     /// Returns [`Activator::exposition`] if request metrics are on.
-    #[doc(hidden)]
     pub fn request_exposition(&self) -> Option<String> {
         self.shared.observer.metrics().map(|metrics| observe::metrics::page(&metrics))
     }
 
     /// Updates the memory gauges. Load reports update them too, but connections use memory even while no load is
     /// reported.
-    #[doc(hidden)]
     pub fn read_memory(&self) {
         self.shared.metrics.read_memory();
     }
 
     /// Returns when the last request of each revision ended.
-    #[doc(hidden)]
     pub fn last_used(&self) -> BTreeMap<RevisionId, Moment> {
         let mut last_used = BTreeMap::new();
         for revision in self.shared.table.all() {
@@ -332,7 +311,6 @@ impl Activator {
     }
 
     /// Returns the revisions whose open connections have all gone quiet, and so no longer count as load.
-    #[doc(hidden)]
     pub fn quiet_revisions(&self) -> Vec<RevisionId> {
         let revisions = self.shared.tracked.all();
         revisions.iter().filter(|revision| revision.is_quiet()).map(|revision| revision.id.clone()).collect()
@@ -340,7 +318,6 @@ impl Activator {
 
     /// Maps replaced revisions to their successors. Requests that wait for a replaced revision, now or later, wait for
     /// its successor instead. The activator must know each successor, and no successor may itself be replaced.
-    #[doc(hidden)]
     pub fn set_successors(&self, successors: BTreeMap<RevisionId, RevisionId>) {
         let table = self.shared.table.load();
         let replaced: Vec<_> = successors.keys().filter_map(|id| table.revisions.get(id)).collect();
@@ -351,13 +328,11 @@ impl Activator {
     }
 
     /// Sets the names and URLs that a client on this machine is shown when its request matches no route.
-    #[doc(hidden)]
     pub fn list_services(&self, services: Vec<(String, String)>) {
         *self.shared.directory.lock() = services.into();
     }
 
     /// Returns a line `NAMESPACE/NAME` for each ready pod that this activator cannot reach.
-    #[doc(hidden)]
     pub fn unreachable_pods(&self) -> String {
         let mut lines = String::new();
         for revision in self.shared.table.all().iter() {
@@ -368,7 +343,6 @@ impl Activator {
     }
 
     /// Returns a line `NAMESPACE/NAME` for each revision whose own ports have lately received a TLS handshake.
-    #[doc(hidden)]
     pub fn revisions_with_tls_handshakes(&self) -> String {
         let mut lines = String::new();
         for revision in self.shared.table.all().iter() {

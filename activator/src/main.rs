@@ -11,13 +11,13 @@ mod on_kubernetes;
 mod startup;
 mod wiring;
 
-use activator::env::ProgramSettings;
-use activator::serve::Links;
+use activator::Links;
+use activator::env::Settings;
 use activator::stats::websocket::Reach;
 use activator::{Activator, Sockets};
 use http_proxy::server::worker::Workers;
 use model::duration;
-use model::world::Holding;
+use model::service::Holding;
 use observe::Sending;
 use runtime::config::env::help_or_version;
 use runtime::net::fds::{self, Budget};
@@ -26,7 +26,7 @@ use runtime::signals::Signals;
 use runtime::telemetry::log_writer::FlushGuard;
 use runtime::telemetry::{self, metrics, stats};
 use runtime::{clock, critical};
-use startup::{Mode, Startup};
+use startup::{Platform, Startup};
 use std::io::Write;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -100,12 +100,11 @@ fn block_on(program: impl Future<Output = ExitCode>) -> ExitCode {
 
 /// Serves until a signal arrives, and then drains. A second signal ends the program at once.
 async fn serve(startup: Startup) -> ExitCode {
-    let Startup { mut settings, memory_limit, mode, warnings } = startup;
+    let Startup { mut settings, memory_limit, platform, warnings } = startup;
     tracing::info!(version = env!("CARGO_PKG_VERSION"), "starting the activator");
     for warning in warnings {
         tracing::warn!("{warning}");
     }
-    settings.http1.warn_if_deprecated();
     // The handlers are installed before a port opens, so that an early signal also causes a drain.
     let mut signals = match Signals::new() {
         Ok(signals) => signals,
@@ -113,7 +112,7 @@ async fn serve(startup: Startup) -> ExitCode {
     };
     let started = tokio::select! {
         biased;
-        started = start(&mut settings, memory_limit, mode) => started,
+        started = start(&mut settings, memory_limit, platform) => started,
         // No request has been accepted yet, so there is nothing to drain.
         _ = signals.next() => return ExitCode::SUCCESS,
     };
@@ -184,13 +183,13 @@ impl Running {
 
 /// Starts the activator and its telemetry. The listeners open before the autoscaler is connected, and only the health
 /// probe waits for that connection.
-async fn start(settings: &mut ProgramSettings, memory_limit: usize, mode: Mode) -> Result<(Running, Sending), String> {
+async fn start(settings: &mut Settings, memory_limit: usize, platform: Platform) -> Result<(Running, Sending), String> {
     // The recorder comes first, because a metric handle that is created before it would record nothing.
     let recorder = metrics::install()?;
     // Knative's config maps change `settings`, so they must be read before anything uses the settings.
     #[cfg(feature = "kube")]
-    let knative = match &mode {
-        Mode::Knative(options) => Some(on_knative::connect(options.clone(), settings).await?),
+    let knative = match &platform {
+        Platform::Knative(options) => Some(on_knative::connect(options.clone(), settings).await?),
         _ => None,
     };
     let telemetry = Sending::start(settings.observe.clone(), wiring::telemetry_setup(settings));
@@ -208,34 +207,33 @@ async fn start(settings: &mut ProgramSettings, memory_limit: usize, mode: Mode) 
     let (sink, source) = stats::link();
     let (reach_sender, reach) = watch::channel(Reach::NeverYet);
     let stats = StatsChannels { source, reach: reach_sender };
-    let joined = match mode {
-        Mode::Files(options) => on_files::join(settings, options, stats, &stages),
+    let joined = match platform {
+        Platform::Files(options) => on_files::join(settings, options, stats, &stages),
         #[cfg(feature = "kube")]
-        Mode::Kubernetes(options) => on_kubernetes::join(settings, options, stats, &stages.link),
+        Platform::Kubernetes(options) => on_kubernetes::join(settings, options, stats, &stages.link),
         #[cfg(feature = "kube")]
-        Mode::Knative(_) => {
+        Platform::Knative(_) => {
             on_knative::join(settings, knative.ok_or("not connected to Knative")?, stats, &stages).await
         }
     };
     let Joined { snapshots, serving, stats_task, membership, on_created } = joined?;
 
     let (holding, _) = watch::channel(Arc::new(Holding::default()));
-    let activator = Activator::with_config(settings.config.clone(), sink, holding);
+    let activator = Activator::new(settings.config.clone(), sink, holding);
     activator.reaches(reach);
     if let Some(on_created) = on_created {
         on_created(activator.clone());
     }
     tokio::spawn(metrics::upkeep(recorder.clone(), stages.workers.clone()));
     metrics_port::spawn(settings, recorder, &activator, membership.as_ref(), &stages.side_ports);
-    let serving_task =
-        spawn_serving(&activator, Sockets { serving }, Links { world: snapshots, workers }, &stages.requests);
+    let serving_task = spawn_serving(&activator, Sockets { serving }, Links { snapshots, workers }, &stages.requests);
     Ok((Running { activator, serving_task, stats_task, membership, stages }, telemetry))
 }
 
 /// Starts the task that serves requests. It first waits briefly for the platform's first snapshot.
 fn spawn_serving(activator: &Activator, sockets: Sockets, links: Links, requests: &Shutdown) -> JoinHandle<()> {
-    let mut snapshots = links.world.clone();
-    let serving = activator::serve::run(activator.clone(), sockets, links, requests.clone());
+    let mut snapshots = links.snapshots.clone();
+    let serving = activator::run(activator.clone(), sockets, links, requests.clone());
     critical::spawn("serving", async move {
         let _ = timeout(FIRST_SNAPSHOT_WAIT, snapshots.wait_for(|snapshot| snapshot.version > 0)).await;
         serving.await;

@@ -2,7 +2,7 @@
 
 use crate::wiring::{self, Membership};
 use activator::Activator;
-use activator::env::ProgramSettings;
+use activator::env::Settings;
 use activator::traffic::Status;
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HeaderValue};
@@ -20,7 +20,7 @@ use tokio::net::TcpListener;
 /// Starts serving the metrics port, if it is enabled. A failure is only logged, because the activator can work without
 /// this port.
 pub(crate) fn spawn(
-    settings: &ProgramSettings,
+    settings: &Settings,
     recorder: PrometheusHandle,
     activator: &Activator,
     membership: Option<&Membership>,
@@ -45,14 +45,14 @@ pub(crate) fn spawn(
 }
 
 /// Opens the metrics port, or returns `None` if it is to stay closed.
-fn open(settings: &ProgramSettings) -> Result<Option<TcpListener>, String> {
+fn open(settings: &Settings) -> Result<Option<TcpListener>, String> {
     let address = address(settings)?;
     address
         .map(|address| wiring::open_port("metrics", "--metrics-listen or METRICS_PROMETHEUS_PORT", address))
         .transpose()
 }
 
-pub(crate) fn address(settings: &ProgramSettings) -> Result<Option<SocketAddr>, String> {
+pub(crate) fn address(settings: &Settings) -> Result<Option<SocketAddr>, String> {
     let ports = &settings.ports;
     match (&settings.observe.metrics, settings.metrics_address) {
         (Metrics::Prometheus(listener), _) if listener.tls.is_some() => {

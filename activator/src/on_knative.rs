@@ -3,7 +3,7 @@
 use crate::wiring::{self, Joined, Stages, StatsChannels};
 use activator::Activator;
 use activator::config::{AuthServers, Routes};
-use activator::env::ProgramSettings;
+use activator::env::Settings;
 use http_proxy::net::tls::{self, Acceptor};
 use http_proxy::server::serve::Port;
 use http_proxy::server::side;
@@ -53,7 +53,7 @@ pub(crate) struct Connected {
 
 /// Connects to the API server, and reads the config maps into `settings`. Environment variables take precedence over
 /// the config maps.
-pub(crate) async fn connect(options: Options, settings: &mut ProgramSettings) -> Result<Connected, String> {
+pub(crate) async fn connect(options: Options, settings: &mut Settings) -> Result<Connected, String> {
     let mut tasks = JoinSet::new();
     let installation = Installation::connect("activator", &mut tasks).await?;
     let config_maps = &installation.config_maps;
@@ -101,7 +101,7 @@ fn compile_request_log(config: &observe::Config) -> Result<Option<(Template, boo
 /// Starts watching Knative's objects, opens the ports, and starts sending stats. The ports open only after the objects
 /// have been listed, so that no existing revision is taken for an unknown one.
 pub(crate) async fn join(
-    settings: &mut ProgramSettings,
+    settings: &mut Settings,
     Connected { options, installation, mut tasks, network, observability }: Connected,
     stats: StatsChannels,
     stages: &Stages,
@@ -117,7 +117,7 @@ pub(crate) async fn join(
         network: network.clone(),
         routes_applied: settings.config.routes_applied.subscribe(),
     };
-    let Platform { world: snapshots, routes, certificates, replicas } = start(&installation, config, &mut tasks).await;
+    let Platform { snapshots, routes, certificates, replicas } = start(&installation, config, &mut tasks).await;
     settings.config.pod_roots = Some(certificates.roots.clone());
     settings.config.routes = Some(Routes::new(routes, ports.bind));
     // A KIngress cannot name an auth server.
@@ -152,7 +152,7 @@ pub(crate) async fn join(
 
 /// Applies changes to the request log. Other changes need a restart, as in Knative, so they only cause a warning.
 async fn follow_config_maps(
-    settings: ProgramSettings,
+    settings: Settings,
     activator: Activator,
     mut network: watch::Receiver<Network>,
     mut observability: watch::Receiver<observe::Config>,

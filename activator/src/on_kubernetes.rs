@@ -2,7 +2,7 @@
 
 use crate::wiring::{self, Joined, Membership, StatsChannels};
 use activator::config::{AuthServers, Routes};
-use activator::env::ProgramSettings;
+use activator::env::Settings;
 use activator::stats::grpc;
 use activator::stats::websocket::Reach;
 use kube_api::names::{ANNOUNCE_PORT, INGRESS_VARIABLE, STATS_PORT};
@@ -65,7 +65,7 @@ impl Options {
 ///
 /// This platform has no shared request port, because through such a port any caller could name any service.
 pub(crate) fn join(
-    settings: &mut ProgramSettings,
+    settings: &mut Settings,
     Options { token_file, ingress }: Options,
     stats: StatsChannels,
     link: &Shutdown,

@@ -12,26 +12,14 @@ use tokio::sync::watch;
 /// What [`run`] needs from its program.
 pub struct Links {
     /// The platform's snapshots.
-    pub world: watch::Receiver<Arc<Snapshot>>,
+    pub snapshots: watch::Receiver<Arc<Snapshot>>,
     /// The threads that serve connections.
     pub workers: Workers,
 }
 
 /// Serves until `shutdown` drains and the last request has ended, or until it stops.
 pub async fn run(activator: Activator, sockets: Sockets, links: Links, shutdown: Shutdown) {
-    run_reconfigurable(move || activator.clone(), sockets, links, shutdown).await;
-}
-
-/// Implements [`run`]. The setters in [`crate::released`] may change the settings of a running activator, so
-/// `current_activator` is called again before each snapshot is applied.
-pub(crate) async fn run_reconfigurable(
-    current_activator: impl Fn() -> Activator + Send + 'static,
-    sockets: Sockets,
-    links: Links,
-    shutdown: Shutdown,
-) {
-    let activator = current_activator();
-    let Links { world: snapshots, workers } = links;
+    let Links { snapshots, workers } = links;
     let routes = match &activator.shared.config.routes {
         Some(routes) => routes.config.clone(),
         // The activator counts as synced only once its routes have a version above 0.
@@ -44,7 +32,7 @@ pub(crate) async fn run_reconfigurable(
             .push(critical::spawn("wake-up retry", stats::repeat::run(activator.clone(), snapshots.clone())));
     }
     background_tasks.extend([
-        critical::spawn("snapshot", sync::run(current_activator, snapshots, routes, workers.clone(), shutdown.clone())),
+        critical::spawn("snapshot", sync::run(activator.clone(), snapshots, routes, workers.clone(), shutdown.clone())),
         critical::spawn("report", stats::report::run(activator.clone())),
         critical::spawn("first request", stats::report::send_pending_pokes(activator.clone())),
     ]);
@@ -75,7 +63,7 @@ pub(crate) async fn run_reconfigurable(
 }
 
 /// Returns a receiver that always holds `value`.
-pub(crate) fn unchanging<T>(value: T) -> watch::Receiver<T> {
+fn unchanging<T>(value: T) -> watch::Receiver<T> {
     let (_, receiver) = watch::channel(value);
     receiver
 }

@@ -3,16 +3,14 @@
 use crate::{HELP, on_files};
 #[cfg(feature = "kube")]
 use crate::{on_knative, on_kubernetes};
-use activator::IngressSettings;
-use activator::env::{self, ProgramSettings};
+use activator::env::{self, Settings};
 use http_proxy::message::trust::Ranges;
-use http_proxy::server::client_timeouts::ClientTimeouts;
 use runtime::cgroup;
 use runtime::config::env::Env;
 use runtime::config::errors::ConfigErrors;
 use runtime::config::flags::{self, Flag};
 
-const PLATFORM: &str = "ZEROSCALE_PLATFORM";
+pub(crate) const PLATFORM: &str = "ZEROSCALE_PLATFORM";
 
 const FLAGS: [Flag; 10] = [
     flags::SNAPSHOTS,
@@ -44,15 +42,15 @@ const STANDALONE_DEFAULTS: [(&str, &str); 9] = [
 
 /// Everything that the program needs to start.
 pub(crate) struct Startup {
-    pub(crate) settings: ProgramSettings,
+    pub(crate) settings: Settings,
     /// The limit on the memory that clients can make the process hold, in bytes.
     pub(crate) memory_limit: usize,
-    pub(crate) mode: Mode,
+    pub(crate) platform: Platform,
     pub(crate) warnings: Vec<String>,
 }
 
 /// The platform, with the settings that only it has.
-pub(crate) enum Mode {
+pub(crate) enum Platform {
     Files(on_files::Options),
     #[cfg(feature = "kube")]
     Kubernetes(on_kubernetes::Options),
@@ -72,29 +70,25 @@ pub(crate) fn read() -> Result<Startup, ConfigErrors> {
 
     // Two activators on one machine then differ by one flag.
     let has_one_port = flags::LISTEN.read(&mut env).is_some() && env.text("ZEROSCALE_HTTP2_PORT").is_empty();
-    if is_in_cluster {
-        // The public `Platform` knows only files, and a new variant would break its users' matches. So the library
-        // reads a placeholder, and `Mode` holds the real platform.
-        env.set(PLATFORM, "file:unused".to_owned());
-    } else if env.is_standalone("POD_IP") {
+    if !is_in_cluster && env.is_standalone("POD_IP") {
         env.start_by_hand(&STANDALONE_DEFAULTS);
     }
     if has_one_port && !is_in_cluster {
         env.set("ZEROSCALE_HTTP2_PORT", 0.to_string());
     }
     let resolv_conf = std::fs::read_to_string("/etc/resolv.conf").unwrap_or_default();
-    let mut settings = env::read_settings(&mut env, &resolv_conf);
+    let mut settings = env::read(&mut env, &resolv_conf);
 
     #[cfg(feature = "kube")]
-    let mode = if is_kubernetes {
-        Mode::Kubernetes(on_kubernetes::Options::read(&mut env))
+    let platform = if is_kubernetes {
+        Platform::Kubernetes(on_kubernetes::Options::read(&mut env))
     } else if is_knative {
-        Mode::Knative(on_knative::Options::read(&mut env, settings.config.compat))
+        Platform::Knative(on_knative::Options::read(&mut env, settings.config.compat))
     } else {
-        Mode::Files(on_files::Options::read(&mut env, &settings, has_one_port))
+        Platform::Files(on_files::Options::read(&mut env, &settings, has_one_port))
     };
     #[cfg(not(feature = "kube"))]
-    let mode = Mode::Files(on_files::Options::read(&mut env, &settings, has_one_port));
+    let platform = Platform::Files(on_files::Options::read(&mut env, &settings, has_one_port));
     if is_kubernetes {
         // Callers are the users' own clients, never an ingress that sets internal headers.
         settings.config.trust.peers = Ranges::nobody();
@@ -102,11 +96,9 @@ pub(crate) fn read() -> Result<Startup, ConfigErrors> {
     let memory_limit = env
         .own("ZEROSCALE_MEMORY_MIB_MAX", activator::memory_limit::parse)
         .unwrap_or_else(|| activator::memory_limit::default(&settings.config, cgroup::memory_limit()));
-    settings.config.ingress = IngressSettings::read(&mut env);
-    settings.config.client_timeouts = ClientTimeouts::read(&mut env);
     let warnings = env.warnings(HELP);
     env.explain_faults(&warnings);
-    env.finish(Startup { settings, memory_limit, mode, warnings })
+    env.finish(Startup { settings, memory_limit, platform, warnings })
 }
 
 /// Returns the variables with the flags' values. Released versions ignore all arguments, so a mistake is only a warning.

@@ -24,16 +24,14 @@ use tokio::sync::watch;
 /// How long a removed upstream keeps its endpoints, for requests that were routed just before.
 const UPSTREAM_GRACE: Duration = Duration::from_secs(10);
 
-/// Applies updates until the platform stops publishing snapshots. The activator's settings may change meanwhile, so
-/// each update gets them anew from `current_activator`.
+/// Applies updates until the platform stops publishing snapshots.
 pub(crate) async fn run(
-    current_activator: impl Fn() -> Activator,
+    activator: Activator,
     mut snapshot_updates: watch::Receiver<Arc<Snapshot>>,
     mut route_updates: watch::Receiver<Arc<RouteConfig>>,
     workers: Workers,
     shutdown: Shutdown,
 ) {
-    let activator = current_activator();
     let shared = activator.shared.clone();
     let mut ports = Ports::new(activator.clone(), workers.clone(), shutdown);
     let mut writer = Writer {
@@ -49,8 +47,6 @@ pub(crate) async fn run(
         // ensures that the snapshot is not older than the routes.
         let routes = route_updates.borrow_and_update().clone();
         let snapshot = snapshot_updates.borrow_and_update().clone();
-        writer.activator = current_activator();
-        ports.activator = writer.activator.clone();
         let has_new_routes = !Arc::ptr_eq(&routes, &writer.routes);
         let added = writer.apply(&snapshot, &routes);
         for revision in &added {

@@ -31,7 +31,6 @@ const COLD_STARTS_MAX: usize = 8;
 const SAMPLE_EVERY_NANOS: i64 = 500_000_000;
 
 /// The document that the activator's program serves at `/status`.
-#[doc(hidden)]
 #[derive(Serialize, Deserialize)]
 pub struct Status {
     pub traffic: Vec<Traffic>,
@@ -40,7 +39,6 @@ pub struct Status {
 
 /// One revision's requests at one activator.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Traffic {
     /// The revision as `namespace/name`.
     pub revision: String,
@@ -57,7 +55,6 @@ pub struct Traffic {
 
 /// A revision's rejections and cold starts since the activator started.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Outcomes {
     /// Requests that the activator or a sidecar refused, or whose response was cut off, by reason code.
     pub rejections: BTreeMap<String, u64>,
@@ -72,15 +69,12 @@ pub struct Outcomes {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cold_start_latency: Option<Percentiles>,
     /// What became of the latest requests. It is `None` after five minutes without requests.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recent: Option<Recent>,
     /// The pods that get no requests because they fail.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ejected_pods: Vec<String>,
     /// A sample of the latest requests.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_request: Option<LastRequest>,
 }
@@ -88,7 +82,6 @@ pub struct Outcomes {
 /// One cold start, from the first request to the first response.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
-#[non_exhaustive]
 pub struct ColdStartTimes {
     /// How long ago it ended.
     pub since_seconds: f64,
@@ -222,7 +215,6 @@ impl ColdStart {
 
 impl Traffic {
     /// Adds another activator's traffic for the same revision.
-    #[doc(hidden)]
     pub fn add(&mut self, other: Traffic) {
         self.held += other.held;
         self.in_flight += other.in_flight;
@@ -233,7 +225,6 @@ impl Traffic {
 
 impl Outcomes {
     /// Adds the outcomes of another activator or revision.
-    #[doc(hidden)]
     pub fn add(&mut self, other: Outcomes) {
         for (code, count) in other.rejections {
             *self.rejections.entry(code).or_default() += count;
@@ -278,7 +269,6 @@ impl Activator {
     }
 
     /// Renders the `zeroscale_service_` metrics of each revision, in the Prometheus text format.
-    #[doc(hidden)]
     pub fn service_exposition(&self) -> String {
         series::render(&self.shared.table.all())
     }

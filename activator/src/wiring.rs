@@ -1,7 +1,7 @@
 //! What the wiring of all platforms has in common: its inputs and its result, the listeners, and the link for stats.
 
 use activator::Activator;
-use activator::env::{Autoscaler, ProgramSettings};
+use activator::env::{Autoscaler, Settings};
 use activator::stats::grpc;
 use activator::stats::websocket::{self, Reach};
 use futures::future::BoxFuture;
@@ -63,7 +63,7 @@ pub(crate) struct Membership {
 }
 
 /// Describes this activator for its telemetry.
-pub(crate) fn telemetry_setup(settings: &ProgramSettings) -> Setup {
+pub(crate) fn telemetry_setup(settings: &Settings) -> Setup {
     Setup { component: Component::Activator, who: settings.identity.clone(), compat: settings.config.compat, app: None }
 }
 
@@ -81,7 +81,7 @@ fn listen_and_log(name: &str, address: SocketAddr) -> io::Result<TcpListener> {
 }
 
 /// Starts the task that sends stats to the one autoscaler address in `settings`, until `link` drains.
-pub(crate) fn spawn_stats_task(settings: &ProgramSettings, stats: StatsChannels, link: &Shutdown) -> JoinHandle<()> {
+pub(crate) fn spawn_stats_task(settings: &Settings, stats: StatsChannels, link: &Shutdown) -> JoinHandle<()> {
     match settings.autoscaler.clone() {
         Autoscaler::Websocket(settings) => {
             critical::spawn("stats link", websocket::run(settings, stats.source, stats.reach, link.clone()))

@@ -7,18 +7,8 @@
 pub mod diagnostics;
 pub mod keda;
 mod metrics;
-mod released;
 pub mod scaler;
 pub mod stats;
 
-pub use scaler::{AFTER_ANSWERS, Autoscaler, Config, Links, Tick, run};
-
-// The module paths of release 0.1.
-#[doc(hidden)]
-pub use ::knative;
-#[doc(hidden)]
-pub use diagnostics::{explain, record, status, why};
-#[doc(hidden)]
-pub use scaler::{schedule, state};
-#[doc(hidden)]
-pub use stats::{forward, grpc as ingest, scrape as collect, websocket as stat_server};
+pub use scaler::task::{Links, run};
+pub use scaler::{AFTER_ANSWERS, Autoscaler, Config, Tick};

@@ -122,7 +122,7 @@ async fn serve(settings: Settings) -> Result<ExitCode, String> {
     let Running { autoscaler, snapshots, platform } = match &settings.platform {
         Platform::Files(options) => on_files::start(&settings, options, recorder, fd_budget, &shutdown, stop)?,
         #[cfg(feature = "kube")]
-        Platform::Kubernetes(options) => on_kubernetes::start(&settings, options, recorder, &shutdown, stop)?,
+        Platform::Kubernetes(config) => on_kubernetes::start(&settings, config, recorder, &shutdown, stop)?,
         #[cfg(feature = "kube")]
         Platform::Knative(options) => tokio::select! {
             running = on_knative::start(&settings, options, recorder, fd_budget, &shutdown) => running?,

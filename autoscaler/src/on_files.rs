@@ -3,7 +3,7 @@
 use crate::settings::Settings;
 use crate::{Running, admin, flags, open};
 use autoscaler::Autoscaler;
-use autoscaler::scaler::task::Links;
+use autoscaler::Links;
 use autoscaler::stats::forward::{self, Owners};
 use autoscaler::stats::grpc::intake::Intake;
 use autoscaler::stats::websocket::Sinks;
@@ -52,7 +52,7 @@ pub(crate) fn start(
     let file = snapshot_file::Source { path: options.snapshots.clone(), now: clock::now };
     // The second result would receive the file's routes. Dropping it keeps routes and certificates from being read.
     let (snapshots, _) = follow(file, platform_stop.clone().cancelled_owned());
-    let (orders, order_writer) = write_orders(options.orders.clone(), snapshots.world.clone(), platform_stop);
+    let (orders, order_writer) = write_orders(options.orders.clone(), snapshots.latest.clone(), platform_stop);
 
     // With buckets, several replicas share the revisions, so every stat must pass through the forwarder.
     let has_buckets = transports.owners != Owners::default();
@@ -65,8 +65,8 @@ pub(crate) fn start(
         Intake::Decisions(autoscaler.clone(), orders.clone())
     };
 
-    let links = Links { snapshots: snapshots.world.clone(), orders, stats: Some(stats) };
-    critical::spawn("decision", autoscaler::scaler::task::run(autoscaler.clone(), links, shutdown.clone()));
+    let links = Links { snapshots: snapshots.latest.clone(), orders, stats: Some(stats) };
+    critical::spawn("decision", autoscaler::run(autoscaler.clone(), links, shutdown.clone()));
     if let Some(scrape) = transports.scrape {
         critical::spawn("scrape", scrape::run(autoscaler.clone(), scrape, fd_budget, shutdown.clone()));
     }
@@ -79,14 +79,14 @@ pub(crate) fn start(
 
     let source = admin::Source {
         autoscaler: autoscaler.clone(),
-        snapshots: snapshots.world.clone(),
+        snapshots: snapshots.latest.clone(),
         file: Some(snapshots.health),
         ready: None,
         recorder,
         platform_metrics: None,
     };
     source.serve(admin_port, diagnostics_port, settings, shutdown);
-    Ok(Running { autoscaler, snapshots: snapshots.world, platform: order_writer })
+    Ok(Running { autoscaler, snapshots: snapshots.latest, platform: order_writer })
 }
 
 fn warn_of_public_ports(settings: &Settings) {

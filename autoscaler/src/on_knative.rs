@@ -6,7 +6,7 @@
 use crate::settings::Settings;
 use crate::{Running, admin, flags, on_files, open, transports};
 use autoscaler::Autoscaler;
-use autoscaler::scaler::task::Links;
+use autoscaler::Links;
 use autoscaler::stats::forward::{Owner, Owners};
 use autoscaler::stats::{scrape, websocket};
 use http_proxy::server::side;
@@ -96,8 +96,8 @@ pub(crate) async fn start(
     let owners = follow_owners(platform.buckets);
     let (sinks, stats) = on_files::start_forwarder(&owners, shutdown);
     let (orders, order_receiver) = mpsc::channel::<model::service::Order>(ORDERS_MAX);
-    let links = Links { snapshots: platform.world.clone(), orders, stats: Some(stats) };
-    let decision_loop = autoscaler::scaler::task::run(autoscaler.clone(), links, shutdown.clone());
+    let links = Links { snapshots: platform.snapshots.clone(), orders, stats: Some(stats) };
+    let decision_loop = autoscaler::run(autoscaler.clone(), links, shutdown.clone());
     critical::spawn("decision", async move {
         // The receiver is never read, but the decision loop would end if it were dropped.
         let _order_receiver = order_receiver;
@@ -112,14 +112,14 @@ pub(crate) async fn start(
     tokio::spawn(side::serve(profiling_port, shutdown.clone(), |_| async { side::not_found() }));
     let source = admin::Source {
         autoscaler: autoscaler.clone(),
-        snapshots: platform.world.clone(),
+        snapshots: platform.snapshots.clone(),
         file: None,
         ready: None,
         recorder,
         platform_metrics: None,
     };
     source.serve(admin_port, Some(diagnostics_port), settings, shutdown);
-    Ok(Running { autoscaler, snapshots: platform.world, platform: platform.ended })
+    Ok(Running { autoscaler, snapshots: platform.snapshots, platform: platform.ended })
 }
 
 /// Returns a channel that follows the holders of the buckets' Leases, converted to [`Owners`].

@@ -5,19 +5,19 @@
 
 use crate::settings::Settings;
 use crate::{Running, admin, flags, open};
-use autoscaler::scaler::task::Links;
+use autoscaler::Links;
 use autoscaler::stats::grpc::intake::Intake;
 use autoscaler::stats::grpc::{self, Access};
 use autoscaler::{AFTER_ANSWERS, Autoscaler, Config};
-use kube_api::inject::Injector;
-use kube_api::names::{DIAGNOSTICS_PORT, INGRESS_VARIABLE, WEBHOOK_PORT};
+use kube_api::names::{DIAGNOSTICS_PORT, WEBHOOK_PORT};
 use kube_controller::controller;
 use kube_controller::doze_agent::Options as DozeAgentOptions;
-use kube_state::options::Options as ControllerOptions;
+use kube_state::config::Config as ControllerConfig;
 use kube_watch::auth::Authenticator;
 use kube_watch::cluster::Cluster;
 use kube_watch::signals::Sink;
 use metrics_exporter_prometheus::PrometheusHandle;
+use model::compat::Compat;
 use model::revision::RevisionId;
 use policy::load::collect::Silence;
 use policy::signal::{Reading, SignalSpec};
@@ -29,36 +29,18 @@ use std::sync::Arc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-#[derive(Debug)]
-pub(crate) struct Options {
-    /// The name of this replica's pod.
-    pod: String,
-    /// The settings with which the webhook injects sidecars.
-    injector: Injector,
-    controller: ControllerOptions,
-    ingress: bool,
-}
-
-impl Options {
-    pub(crate) fn read(env: &mut Env) -> Options {
-        let for_other_transports = [
-            flags::WEBSOCKET,
-            flags::WEBSOCKET_MESSAGE_BYTES,
-            flags::SILENCE,
-            flags::SCRAPE,
-            flags::SCRAPE_MAX,
-            flags::MESH,
-        ];
-        env.has_no_effect(&for_other_transports, "on Kubernetes, where stats come over gRPC");
-        let injector =
-            env.own("ZEROSCALE_INJECTOR", |json| serde_json::from_str(json).map_err(|error| error.to_string()));
-        Options {
-            controller: ControllerOptions::read(env),
-            pod: env.required("POD_NAME"),
-            injector: injector.unwrap_or_default(),
-            ingress: env.flag(INGRESS_VARIABLE),
-        }
-    }
+/// Reads the controller's settings.
+pub(crate) fn read(env: &mut Env, compat: Compat) -> ControllerConfig {
+    let for_other_transports = [
+        flags::WEBSOCKET,
+        flags::WEBSOCKET_MESSAGE_BYTES,
+        flags::SILENCE,
+        flags::SCRAPE,
+        flags::SCRAPE_MAX,
+        flags::MESH,
+    ];
+    env.has_no_effect(&for_other_transports, "on Kubernetes, where stats come over gRPC");
+    ControllerConfig::read(env, compat)
 }
 
 /// Runs `--await-release`.
@@ -97,7 +79,7 @@ impl Sink for SignalSink {
 /// Connects to the cluster, opens the ports, and starts the controller and the decision loop.
 pub(crate) fn start(
     settings: &Settings,
-    options: &Options,
+    config: &ControllerConfig,
     recorder: PrometheusHandle,
     shutdown: &Shutdown,
     platform_stop: CancellationToken,
@@ -116,21 +98,16 @@ pub(crate) fn start(
     // An idle pod without a sidecar causes no stats at all, so a lack of stats must count as no load.
     let scaler_config = Config { silence: Silence::Idle, after_reports: AFTER_ANSWERS, ..settings.config.clone() };
     let autoscaler = Autoscaler::new(scaler_config);
-    let controller_config = controller::Config {
-        pod: options.pod.clone(),
-        injector: options.injector.clone(),
-        ingress: options.ingress,
-        compat: settings.config.compat,
+    let links = controller::Links {
         sink: Arc::new(SignalSink { autoscaler: autoscaler.clone() }),
         webhook,
         ready: ready.clone(),
     };
-    let (platform, outages) =
-        controller::start::start(cluster, controller_config, options.controller.clone(), tasks, platform_stop);
+    let (platform, outages) = controller::start::start(cluster, config.clone(), links, tasks, platform_stop);
 
     let source = admin::Source {
         autoscaler: autoscaler.clone(),
-        snapshots: platform.world.clone(),
+        snapshots: platform.snapshots.clone(),
         file: None,
         ready: Some(ready),
         recorder,
@@ -140,7 +117,7 @@ pub(crate) fn start(
     let intake = Intake::Decisions(autoscaler.clone(), platform.orders.clone());
     critical::spawn("stats port", grpc::accept(grpc_port, intake, settings.limits, access, shutdown.clone()));
 
-    let links = Links { snapshots: platform.world.clone(), orders: platform.orders, stats: None };
-    critical::spawn("decision", autoscaler::scaler::task::run(autoscaler.clone(), links, shutdown.clone()));
-    Ok(Running { autoscaler, snapshots: platform.world, platform: platform.ended })
+    let links = Links { snapshots: platform.snapshots.clone(), orders: platform.orders, stats: None };
+    critical::spawn("decision", autoscaler::run(autoscaler.clone(), links, shutdown.clone()));
+    Ok(Running { autoscaler, snapshots: platform.snapshots, platform: platform.ended })
 }

@@ -11,6 +11,7 @@ use autoscaler::scaler::schedule;
 use autoscaler::stats::forward::Owners;
 use autoscaler::stats::grpc::Limits;
 use autoscaler::{AFTER_ANSWERS, Config};
+use model::compat::Compat;
 use runtime::config::env::Env;
 use runtime::config::errors::ConfigErrors;
 use runtime::config::flags::{BIND, LISTEN, ListenIp, METRICS_LISTEN, read_listen};
@@ -38,7 +39,7 @@ pub(crate) enum Action {
 pub(crate) enum Platform {
     Files(crate::on_files::Options),
     #[cfg(feature = "kube")]
-    Kubernetes(Box<crate::on_kubernetes::Options>),
+    Kubernetes(Box<kube_state::config::Config>),
     #[cfg(feature = "kube")]
     Knative(crate::on_knative::Options),
 }
@@ -146,7 +147,7 @@ fn read_settings(env: &mut Env) -> Settings {
     if let Some(schedules) = env.own(SCHEDULES, |path| schedule::read(Path::new(path))) {
         config.schedules = schedules.into();
     }
-    let platform = read_platform(env);
+    let platform = read_platform(env, config.compat);
     let default_log_format = if platform.is_knative() { Format::Json } else { Format::Text };
     Settings {
         keda: read_keda(env, bind, &platform, &transports),
@@ -233,7 +234,8 @@ fn load_keda_tls(env: &Env) -> Result<Tls, String> {
     Tls::new(TlsFiles { certificate, key, client_ca }).map_err(|error| format!("cannot serve KEDA over TLS: {error}"))
 }
 
-fn read_platform(env: &mut Env) -> Platform {
+#[cfg_attr(not(feature = "kube"), expect(unused_variables, reason = "only the controller needs the mode"))]
+fn read_platform(env: &mut Env, compat: Compat) -> Platform {
     let name = env.text(PLATFORM);
     #[cfg(feature = "kube")]
     if name == "knative" || (name.is_empty() && is_in_knative(env)) {
@@ -241,7 +243,7 @@ fn read_platform(env: &mut Env) -> Platform {
     }
     #[cfg(feature = "kube")]
     if name == "kubernetes" {
-        return Platform::Kubernetes(Box::new(crate::on_kubernetes::Options::read(env)));
+        return Platform::Kubernetes(Box::new(crate::on_kubernetes::read(env, compat)));
     }
     // The activator may share this environment, and it names the file platform as `file:PATH`.
     let is_file_platform = name.is_empty() || name.starts_with("file");
@@ -293,7 +295,6 @@ fn parse_tick(text: &str) -> Result<Duration, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use model::compat::Compat;
 
     fn read(flags: &[&str], variables: &[(&str, &str)]) -> Result<Action, ConfigErrors> {
         let variables = variables.iter().map(|(name, value)| (name.into(), value.into()));

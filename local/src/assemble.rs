@@ -16,8 +16,7 @@ use http_proxy::server::worker::Workers;
 use metrics_exporter_prometheus::PrometheusHandle;
 use model::compat::Compat;
 use model::revision::RevisionId;
-use model::service::Snapshot;
-use model::world::Holding;
+use model::service::{Holding, Snapshot};
 use observe::{Component, Identity, Sending, Setup};
 use parking_lot::Mutex;
 use policy::load::collect::Silence;
@@ -132,7 +131,7 @@ pub(crate) fn start(
     let logs = Arc::<Mutex<Logs>>::default();
     let known = Arc::<OnceLock<Control>>::default();
     config.output.sink = keeping(config.output.sink, logs.clone(), known.clone());
-    let (Platform { world: snapshots, orders, ended }, pods) =
+    let (Platform { snapshots, orders, ended }, pods) =
         supervisor::setup::start(config, links, platform_stop.clone()).context("cannot start the process platform")?;
     let _ = known.set(pods.clone());
     let stopping = CancellationToken::new();
@@ -151,10 +150,9 @@ pub(crate) fn start(
         silence: Silence::Idle,
         ..autoscaler::Config::default()
     });
-    let links = autoscaler::scaler::task::Links { snapshots: snapshots.clone(), orders, stats: Some(source) };
+    let links = autoscaler::Links { snapshots: snapshots.clone(), orders, stats: Some(source) };
     let autoscaler_task =
-        critical::spawn("autoscaler", autoscaler::scaler::task::run(autoscaler.clone(), links, control.clone()))
-            .abort_handle();
+        critical::spawn("autoscaler", autoscaler::run(autoscaler.clone(), links, control.clone())).abort_handle();
 
     let front = Shutdown::with_drain(stopping);
     let mut config = activator_config(&settings, ingress);
@@ -165,10 +163,10 @@ pub(crate) fn start(
     let platform = pods.clone();
     config.on_unavailable_wake = Some(Arc::new(move |revision| platform.woke_unavailable(revision)));
     http_proxy::admission::memory::set_limit(settings.memory_limit.unwrap_or_else(|| default_memory_limit(&config)));
-    let activator = Activator::with_config(config, sink.clone(), holding);
-    let links = activator::serve::Links { world: snapshots.clone(), workers };
+    let activator = Activator::new(config, sink.clone(), holding);
+    let links = activator::Links { snapshots: snapshots.clone(), workers };
     let sockets = activator::Sockets { serving: listeners.into_iter().map(Into::into).collect() };
-    let served = critical::spawn("activator", activator::serve::run(activator.clone(), sockets, links, front.clone()));
+    let served = critical::spawn("activator", activator::run(activator.clone(), sockets, links, front.clone()));
 
     let overview = watch::Sender::default();
     let actions = Actions {

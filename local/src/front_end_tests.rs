@@ -94,7 +94,7 @@ fn snapshot_file(values: &Values) -> ServiceSpec {
         let source = Source { path: file.path().into(), now: runtime::clock::now };
         let (mut snapshots, _) = snapshot_file::follow::follow(source, std::future::pending());
         assert_eq!(snapshots.health.wait_for(|health| health.good + health.bad > 0).await.unwrap().fault, None);
-        (*snapshots.world.borrow().revisions.values().next().unwrap().spec).clone()
+        (*snapshots.latest.borrow().revisions.values().next().unwrap().spec).clone()
     })
 }
 
@@ -110,7 +110,7 @@ fn scaled_service(values: &Values) -> ServiceSpec {
 fn simulate(values: &Values) -> ServiceSpec {
     let mut scenario = json!({"duration": "1s", "load": {"constant": 1}});
     values.iter().for_each(|(setting, text)| put(&mut scenario, setting.name, text));
-    simulator::internal::service_spec(&scenario.to_string()).unwrap()
+    (*simulator::Scenario::parse(&scenario.to_string()).unwrap().service).clone()
 }
 
 fn explain(values: &Values) -> ServiceSpec {

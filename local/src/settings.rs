@@ -7,11 +7,10 @@ use http_proxy::message::trust::{Ranges, Trust};
 use http_proxy::server::client_timeouts::ClientTimeouts;
 use model::compat::Compat;
 use model::revision::Metric;
-use model::service::ServiceSpec;
+use model::service::{Routes, ServiceSpec};
 use model::settings::{
     ACTIVATION_SCALE, ALL, INITIAL_SCALE, MAX_SCALE, MIN_SCALE, Platform, Setting, TARGET, UTILIZATION,
 };
-use model::world::Routes;
 use std::net::SocketAddr;
 use std::time::Duration;
 use supervisor::config::App;

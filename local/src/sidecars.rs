@@ -7,10 +7,10 @@ use http_proxy::message::secret::Secret;
 use http_proxy::message::trust::Trust;
 use http_proxy::server::client_timeouts::ClientTimeouts;
 use http_proxy::server::worker::{Worker, Workers};
-use model::world::Protocol;
+use model::service::Protocol;
 use observe::Observer;
 use policy::sidecar::probe::Manner;
-use queue_proxy::{Check, Config, Links, Options, Readiness, Sockets};
+use queue_proxy::{Check, Config, Links, Readiness, Sockets};
 use runtime::net::listen::listen;
 use runtime::shutdown::Shutdown;
 use runtime::telemetry::stats::StatSink;
@@ -54,31 +54,13 @@ impl Sidecars {
         let address = listener.local_addr()?;
         let lease = request.lease.as_deref().map(std::net::TcpListener::try_clone).transpose()?;
         let lease_port = lease.as_ref().map(|lease| lease.local_addr()).transpose()?.map(|address| address.port());
-        let config = self.config(request);
-        let mut options = Options::default();
-        options.embedded = true;
-        options.peer_secret = Some(self.secret.clone());
-        options.progress_timeout = request.app.spec.progress_timeout;
-        options.activity = Some(self.activities.open(&request.pod, lease_port));
-        options.app_exited.clone_from(&request.exited);
-        options.owner_stops = Some(self.stopping.clone());
-        options.stream_grace = Some(request.app.spec.stop_timeout);
-        options.hurry = Some(request.hurry.clone());
-        // The activator applies the limits on clients.
-        options.client_timeouts = ClientTimeouts::OFF;
-        options.hold_slot = self.settings.hold_slot;
-        options.app_protocol = match request.app.spec.protocol {
-            None => self.settings.app_protocol,
-            Some(Protocol::Http1) => AppProtocol::Http1,
-            Some(Protocol::H2c) => AppProtocol::H2c,
-        };
+        let config = self.config(request, lease_port);
         let drain = CancellationToken::new();
         let shutdown = Shutdown::with_drain(drain.clone());
         let (mut closed, ended) = oneshot::channel();
         let worker = self.workers.least_busy().clone();
         let served = serve_pod(
             config,
-            options,
             Listeners { serving: listener, lease },
             worker.clone(),
             self.stats.clone(),
@@ -100,7 +82,8 @@ impl Sidecars {
         Ok(RunningSidecar { address, shutdown: drain, ended })
     }
 
-    fn config(&self, SidecarRequest { pod, app, upstream, readiness, .. }: &SidecarRequest) -> Config {
+    fn config(&self, request: &SidecarRequest, lease_port: Option<u16>) -> Config {
+        let SidecarRequest { pod, app, upstream, readiness, exited, hurry, .. } = request;
         let mut config = Config::new(pod.clone(), app.revision.clone(), *upstream, Trust::loopback());
         config.limit_to(app.spec.container_concurrency);
         config.timeouts = app.spec.timeouts;
@@ -118,6 +101,22 @@ impl Sidecars {
         config.serve.head_bytes_max = self.settings.head_bytes_max + (16 << 10);
         config.tunnel_timeout = ABORT_AFTER;
         config.compat = self.settings.compat;
+        config.embedded = true;
+        config.peer_secret = Some(self.secret.clone());
+        config.progress_timeout = app.spec.progress_timeout;
+        config.activity = Some(self.activities.open(pod, lease_port));
+        config.app_exited.clone_from(exited);
+        config.owner_stops = Some(self.stopping.clone());
+        config.stream_grace = Some(app.spec.stop_timeout);
+        config.hurry = Some(hurry.clone());
+        // The activator applies the limits on clients.
+        config.client_timeouts = ClientTimeouts::OFF;
+        config.hold_slot = self.settings.hold_slot;
+        config.app_protocol = match app.spec.protocol {
+            None => self.settings.app_protocol,
+            Some(Protocol::Http1) => AppProtocol::Http1,
+            Some(Protocol::H2c) => AppProtocol::H2c,
+        };
         config
     }
 }
@@ -135,14 +134,7 @@ impl Listeners {
     }
 }
 
-async fn serve_pod(
-    config: Config,
-    options: Options,
-    listeners: Listeners,
-    worker: Worker,
-    stats: StatSink,
-    shutdown: Shutdown,
-) {
+async fn serve_pod(config: Config, listeners: Listeners, worker: Worker, stats: StatSink, shutdown: Shutdown) {
     let sockets = match listeners.register() {
         Ok(sockets) => sockets,
         Err(error) => {
@@ -150,12 +142,5 @@ async fn serve_pod(
             return;
         }
     };
-    queue_proxy::run_with(
-        config,
-        options,
-        sockets,
-        Links { stats: Some(stats), observer: Observer::off(), worker },
-        shutdown,
-    )
-    .await;
+    queue_proxy::run(config, sockets, Links { stats: Some(stats), observer: Observer::off(), worker }, shutdown).await;
 }

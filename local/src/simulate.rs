@@ -3,7 +3,7 @@
 use crate::EXIT_USAGE;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use input::printable;
-use simulator::internal::InputError;
+use simulator::InputError;
 use simulator::{Input, Plan};
 use std::cell::Cell;
 use std::io::{ErrorKind, Write};

@@ -5,7 +5,6 @@
 //! fields.
 
 use crate::Malformed;
-use crate::stats::Stat;
 use prost::DecodeError;
 use prost::bytes::Buf;
 use prost::encoding::{DecodeContext, WireType, check_wire_type, decode_key, decode_varint, skip_field};
@@ -176,17 +175,11 @@ fn skip(tag: u32, kind: WireType, bytes: &mut &[u8]) -> Result<(), DecodeError> 
     skip_field(kind, tag, bytes, DecodeContext::default())
 }
 
-impl Numbers {
-    /// The stat's timestamp, or `received` if it has none.
-    pub fn at(&self, received: model::moment::Moment) -> model::moment::Moment {
-        Stat { timestamp: self.timestamp, ..Stat::default() }.at(received)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::report::Batch;
+    use crate::stats::Stat;
     use crate::stats::{WireStatMessage, WireStatMessages};
     use crate::{decode, encode};
 

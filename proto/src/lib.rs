@@ -5,7 +5,6 @@
 //! After editing one, run `UPDATE_GENERATED=1 cargo test --test generated`. Never change or reuse a
 //! field number.
 
-#[doc(hidden)]
 pub mod balance;
 pub mod borrowed;
 pub mod externalscaler;
@@ -13,7 +12,6 @@ pub mod health;
 pub mod push;
 pub mod readiness;
 pub mod report;
-#[doc(hidden)]
 pub mod responses;
 pub mod stats;
 

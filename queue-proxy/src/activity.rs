@@ -106,18 +106,6 @@ impl Activity {
     }
 }
 
-/// Compares by identity, so that two `Options` are equal only if they share one `Activity`.
-impl PartialEq for Activity {
-    fn eq(&self, other: &Activity) -> bool {
-        std::ptr::eq(self, other)
-    }
-}
-
-impl Eq for Activity {}
-
-/// The public API promises that `Options` is unwind safe. That holds, because no update of the state can panic halfway.
-impl std::panic::RefUnwindSafe for Activity {}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -3,17 +3,17 @@
 //! The activators would otherwise learn the pod's address from the API server, up to a second later. A failed
 //! announcement costs only that second.
 
-use crate::Options;
+use crate::Config;
 use crate::push::{self, USER_AGENT};
 use crate::readiness::Target;
 use crate::sidecar::Sidecar;
 use http::Request;
 use http::header::HOST;
+use http_body::Body as _;
 use http_proxy::body::Body;
 use http_proxy::client::delivery::Delivery;
 use http_proxy::protocol::grpc::{self, Call};
 use http_proxy::server::worker::Worker;
-use hyper::body::Body as _;
 use model::compat::Compat;
 use policy::admission::retry::Repeat;
 use proto::readiness::{ANNOUNCE, Announcement};
@@ -64,12 +64,12 @@ enum Discovery {
 impl Activators {
     /// Returns the configured activators, or else those in Knative's namespace. Returns `None` if this sidecar does
     /// not announce its readiness.
-    pub(crate) fn from_options(options: &Options, compat: Compat) -> Option<Activators> {
-        if let Some(name) = options.announce_to.clone() {
-            return Some(Activators { name, discovery: Discovery::Dns, token_file: options.token_file.clone() });
+    pub(crate) fn from_config(config: &Config) -> Option<Activators> {
+        if let Some(name) = config.announce_to.clone() {
+            return Some(Activators { name, discovery: Discovery::Dns, token_file: config.token_file.clone() });
         }
-        let namespace = options.knative_namespace.as_ref()?;
-        if compat == Compat::Strict || !Path::new(KNATIVE_TOKEN).exists() {
+        let namespace = config.knative_namespace.as_ref()?;
+        if config.compat == Compat::Strict || !Path::new(KNATIVE_TOKEN).exists() {
             return None;
         }
         let name = Target { host: format!("activator-service.{namespace}.svc"), port: KNATIVE_LIST_PORT };

@@ -42,7 +42,7 @@ async fn watch_app(sidecar: &Sidecar, pool: &Pool) -> Infallible {
 /// Whether a new connection would reach another pod, or in a drain at least an activator.
 pub(crate) fn has_alternative(sidecar: &Sidecar) -> bool {
     let has_other_pods = || sidecar.retirement.balance(clock::now()).is_some_and(|balance| balance.has_other_pods);
-    sidecar.options.is_injected() && (sidecar.terminated.is_cancelled() || has_other_pods())
+    sidecar.config.is_injected() && (sidecar.terminated.is_cancelled() || has_other_pods())
 }
 
 /// Whether a request that the app refuses should go back to its client at once. Any other waits for the app's restart,

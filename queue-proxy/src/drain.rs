@@ -26,8 +26,8 @@ const STREAMS_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Waits for a drain, and keeps it from lasting for ever. Never returns.
 pub(crate) async fn limit(sidecar: &Sidecar, shutdown: &Shutdown) -> Infallible {
     shutdown.draining().await;
-    let options = &sidecar.options;
-    if options.embedded {
+    let config = &sidecar.config;
+    if config.embedded {
         end_tunnels_and_streams(sidecar).await;
         return pending().await;
     }
@@ -36,7 +36,7 @@ pub(crate) async fn limit(sidecar: &Sidecar, shutdown: &Shutdown) -> Infallible 
         sidecar.drain.released().await;
     };
     tokio::select! {
-        () = sleep_if_set(options.drain_deadline) => {}
+        () = sleep_if_set(config.drain_deadline) => {}
         () = only_streams_left => {}
     }
     tracing::warn!("the drain has reached its deadline, and no longer waits for what is open");
@@ -49,7 +49,7 @@ fn let_go(sidecar: &Sidecar) {
     sidecar.drain.close();
     let _ = sidecar.drain_finished.set(());
     // An injected sidecar's app gets SIGTERM now. It decides what becomes of the open requests, as it does without us.
-    if !sidecar.options.is_injected() {
+    if !sidecar.config.is_injected() {
         sidecar.connections.stop();
         sidecar.tunnels.stop();
     }
@@ -59,7 +59,7 @@ fn let_go(sidecar: &Sidecar) {
 ///
 /// The owner starts a drain early only to make room for another pod, so they end even during a busy lease.
 async fn end_tunnels_and_streams(sidecar: &Sidecar) {
-    let Some(activity) = &sidecar.options.activity else { return };
+    let Some(activity) = &sidecar.config.activity else { return };
     sleep(sidecar.config.tunnel_timeout).await;
     sidecar.tunnels.drain();
     wait_until_only_streams_are_left(sidecar).await;
@@ -73,10 +73,10 @@ async fn end_tunnels_and_streams(sidecar: &Sidecar) {
 
 /// Waits until the tunnels and event streams have had their grace, and no other request is open.
 async fn wait_until_only_streams_are_left(sidecar: &Sidecar) {
-    let options = &sidecar.options;
-    let hurry = options.hurry.clone().unwrap_or_default();
-    hurry.run_until_cancelled(sleep_if_set(options.stream_grace)).await;
-    while options.activity.as_ref().is_some_and(|activity| activity.requests() > 0) {
+    let config = &sidecar.config;
+    let hurry = config.hurry.clone().unwrap_or_default();
+    hurry.run_until_cancelled(sleep_if_set(config.stream_grace)).await;
+    while config.activity.as_ref().is_some_and(|activity| activity.requests() > 0) {
         sleep(STREAMS_POLL_INTERVAL).await;
     }
 }
@@ -99,7 +99,7 @@ pub(crate) async fn wait_until_port_may_close(sidecar: &Sidecar, shutdown: &Shut
         last_resort
     };
     let (last_resort, ()) = tokio::join!(terminated, sidecar.drain.drive());
-    if sidecar.options.drains_sessions {
+    if sidecar.config.drains_sessions {
         wait_for_sessions(sidecar).await;
     }
     if let Some(from) = last_resort {

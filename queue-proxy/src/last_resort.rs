@@ -38,7 +38,7 @@ impl FromStr for LastResort {
 
 /// Call it when the drain begins. Returns `None` if the pod is never to be a last resort, as on the way to zero.
 pub(crate) fn begin(sidecar: &Sidecar) -> Option<LastResort> {
-    let from = sidecar.options.last_resort?;
+    let from = sidecar.config.last_resort?;
     let balance = sidecar.retirement.balance(clock::now())?;
     if !balance.is_wanted {
         return None;

@@ -9,7 +9,6 @@
 //! - *embedded*: it runs inside another program, its *owner*, such as `zeroscale`.
 //! - *standalone*: a person has started the program `queue-proxy`.
 
-#[doc(hidden)]
 pub mod activity;
 mod announce;
 mod app_address;
@@ -20,7 +19,6 @@ pub mod env;
 mod kubelet;
 mod last_resort;
 mod lease;
-mod options;
 mod ports;
 pub mod process_log;
 mod proxy;
@@ -32,8 +30,7 @@ mod retire;
 mod sidecar;
 
 use crate::proxy::ProxyService;
-pub use config::{Config, QUEUE_DEPTH_PER_SLOT};
-pub use options::Options;
+pub use config::Config;
 pub use readiness::{Check, Readiness};
 
 use http_proxy::net::tls::Acceptor;
@@ -96,35 +93,24 @@ pub struct Links {
     pub worker: Worker,
 }
 
-/// Runs a sidecar with the default options. See [`run_with`].
-pub async fn run(config: Config, sockets: Sockets, links: Links, shutdown: Shutdown) {
-    run_with(config, Options::default(), sockets, links, shutdown).await;
-}
-
 /// Runs a sidecar. Call it on the thread of `links.worker`.
 ///
 /// When `shutdown` drains, the sidecar keeps serving until no request has arrived for the quiet period, and returns
 /// after its last request has ended. When `shutdown` stops, it returns at once.
-pub async fn run_with(
-    mut config: Config,
-    mut options: Options,
-    mut sockets: Sockets,
-    links: Links,
-    shutdown: Shutdown,
-) {
-    if options.is_injected() {
+pub async fn run(mut config: Config, mut sockets: Sockets, links: Links, shutdown: Shutdown) {
+    if config.is_injected() {
         config.drain.hook_watch = INJECTED_HOOK_WATCH;
         config.drain.longest = Some(config.drain.quiet.max(INJECTED_QUIET_MAX));
         // A pod template that an earlier release has injected names no deadline.
         if config.timeouts.total == NO_LIMIT {
-            options.drain_deadline.get_or_insert(DEFAULT_REQUEST_TIMEOUT);
+            config.drain_deadline.get_or_insert(DEFAULT_REQUEST_TIMEOUT);
         }
     }
-    if options.stream_grace.is_some() || options.drains_sessions || options.last_resort.is_some() {
+    if config.stream_grace.is_some() || config.drains_sessions || config.last_resort.is_some() {
         // Only this record tells streams from other requests.
-        options.activity.get_or_insert_default();
+        config.activity.get_or_insert_default();
     }
-    let sidecar = Arc::new(Sidecar::new(config, options, links.observer));
+    let sidecar = Arc::new(Sidecar::new(config, links.observer));
     let latest_report = Arc::new(Latest::new(&sidecar.config.pod));
 
     let pushing = spawn_push(&sidecar, &latest_report);
@@ -181,7 +167,7 @@ fn spawn_push(sidecar: &Arc<Sidecar>, latest_report: &Latest) -> Option<JoinHand
 
 /// Starts the task that announces the app's readiness, if there are activators to tell.
 fn spawn_announcement(sidecar: &Arc<Sidecar>, worker: &Worker) -> Option<JoinHandle<()>> {
-    let activators = announce::Activators::from_options(&sidecar.options, sidecar.config.compat)?;
+    let activators = announce::Activators::from_config(&sidecar.config)?;
     Some(tokio::spawn(announce::run(sidecar.clone(), worker.clone(), activators)))
 }
 
@@ -194,7 +180,7 @@ fn spawn_side_ports(sidecar: &Arc<Sidecar>, latest_report: &Arc<Latest>, sockets
         let serving = ports::lease::serve(sidecar.clone(), listener, shutdown.clone());
         // An embedded sidecar ends with its pod while the process goes on, so its task must not be critical: the end
         // of a critical task ends the process.
-        if sidecar.options.embedded {
+        if sidecar.config.embedded {
             tokio::spawn(serving);
         } else {
             critical::spawn("lease port", serving);
@@ -236,7 +222,7 @@ async fn serve_main(
     let workers = Workers::only(worker.clone());
 
     let mut plaintext = Port::from(plaintext);
-    if sidecar.options.is_injected() {
+    if sidecar.config.is_injected() {
         // Clients connect directly, so an idle connection may still send one last request after the port has closed.
         plaintext = plaintext.lingering(LINGER).with_dismissals(sidecar.dismissals.subscribe());
     }
@@ -250,7 +236,7 @@ async fn serve_main(
     let closing_when_quiet = async {
         tokio::select! {
             () = drain::wait_until_port_may_close(sidecar, shutdown) => {}
-            never = dismiss::run(sidecar, worker.pool()), if sidecar.options.is_injected() => match never {},
+            never = dismiss::run(sidecar, worker.pool()), if sidecar.config.is_injected() => match never {},
         }
         sidecar.connections.drain();
     };
@@ -261,7 +247,7 @@ async fn serve_main(
 /// leaves the port as it is.
 fn with_drain_rules(port: Port, sidecar: &Sidecar) -> Port {
     // An embedded sidecar's only client is an activator, which has already stopped sending it requests.
-    if sidecar.config.compat == Compat::Strict || sidecar.options.embedded {
+    if sidecar.config.compat == Compat::Strict || sidecar.config.embedded {
         return port;
     }
     let rules = DrainRules { announced: sidecar.terminated.clone(), remote_linger: LINGER, finishes_handshakes: true };

@@ -64,13 +64,13 @@ fn main() -> ExitCode {
 }
 
 /// Serves until a signal arrives, then drains. A second signal exits immediately.
-async fn serve(Startup { settings, options, warnings }: Startup) -> ExitCode {
+async fn serve(Startup { settings, warnings }: Startup) -> ExitCode {
     tracing::info!("Starting queue-proxy");
     for warning in warnings {
         tracing::warn!("{warning}");
     }
     let signals = Signals::new();
-    let sockets = bind(&settings, options.standalone);
+    let sockets = bind(&settings);
     let mut signals = match signals {
         Ok(signals) => signals,
         Err(error) => return startup_failed(&error.to_string()),
@@ -80,7 +80,7 @@ async fn serve(Startup { settings, options, warnings }: Startup) -> ExitCode {
         Err(error) => return startup_failed(&error),
     };
     let app = settings.config.app;
-    if options.standalone {
+    if settings.config.standalone {
         tracing::info!("Forwarding requests on {} to the app at {app}", settings.ports.bind);
         warn_of_public_ports(&sockets);
     }
@@ -96,11 +96,10 @@ async fn serve(Startup { settings, options, warnings }: Startup) -> ExitCode {
         Err(_) => Budget::unlimited(),
     };
     let shutdown = Shutdown::new();
-    settings.http1.warn_if_deprecated();
     let worker = Worker::here(&shutdown, fd_budget);
     let links = Links { stats: None, observer: telemetry.observer.clone(), worker };
     let quiet_period = settings.config.drain.quiet;
-    let mut running = std::pin::pin!(queue_proxy::run_with(settings.config, options, sockets, links, shutdown.clone()));
+    let mut running = std::pin::pin!(queue_proxy::run(settings.config, sockets, links, shutdown.clone()));
     tokio::select! {
         () = &mut running => return startup_failed("the sidecar stopped unexpectedly"),
         error = critical::ended() => return startup_failed(&error),
@@ -138,7 +137,8 @@ fn startup_failed(error: &str) -> ExitCode {
 }
 
 /// Binds all listeners. The main port is bound last, so all ports are open once it accepts connections.
-fn bind(settings: &Settings, is_standalone: bool) -> Result<Sockets, String> {
+fn bind(settings: &Settings) -> Result<Sockets, String> {
+    let is_standalone = settings.config.standalone;
     let ports = &settings.ports;
     // No kubelet or autoscaler calls a standalone sidecar, so the admin and stats ports default to 0 there, and
     // open only if the user has chosen a number.

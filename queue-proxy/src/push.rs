@@ -64,7 +64,7 @@ struct Disconnect {
 impl Push {
     /// Pushes each report, for ever. An injected sidecar, which is one with a token, pushes to every replica.
     pub(crate) async fn run(self) {
-        let is_injected = self.sidecar.options.is_injected();
+        let is_injected = self.sidecar.config.is_injected();
         if is_injected { self.push_to_all_replicas().await } else { self.push_with_retries().await }
     }
 
@@ -157,7 +157,7 @@ impl Push {
     /// Sends the newest report, and waits until the receiver has accepted it.
     async fn push_report(&mut self, link: &mut Link<TcpStream>, authority: &str) -> Result<(), String> {
         let message = self.encode_report();
-        let headers = runtime::config::token::headers(self.sidecar.options.token_file.as_deref())?;
+        let headers = runtime::config::token::headers(self.sidecar.config.token_file.as_deref())?;
         let call = Call {
             authority,
             path: PUSH,

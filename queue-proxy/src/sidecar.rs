@@ -3,7 +3,6 @@
 use crate::activity::{Entry, Lifespan};
 use crate::app_address::AppAddress;
 use crate::config::Config;
-use crate::options::Options;
 use crate::proxy::{AppVersion, ProxySettings};
 use crate::readiness::Prober;
 use crate::responses::ResponseCounter;
@@ -41,7 +40,6 @@ const RPC_STOP_GRACE: Duration = Duration::from_secs(1);
 /// The state that a sidecar's requests, ports and background tasks share.
 pub(crate) struct Sidecar {
     pub(crate) config: Config,
-    pub(crate) options: Options,
     pub(crate) settings: ProxySettings,
     /// The trust that applies to a request without the peer secret: no peer is trusted.
     pub(crate) trust_without_secret: Trust,
@@ -78,22 +76,21 @@ pub(crate) struct Sidecar {
 }
 
 impl Sidecar {
-    pub(crate) fn new(mut config: Config, options: Options, observer: Observer) -> Sidecar {
-        if options.app_protocol == AppProtocol::H2c {
+    pub(crate) fn new(mut config: Config, observer: Observer) -> Sidecar {
+        if config.app_protocol == AppProtocol::H2c {
             config.readiness.detect_http2 = true;
         }
         let limiter = new_limiter(&config, &observer);
         let timeline = Mutex::new(Timeline::new(clock::now()));
-        let prober = Prober::new(&config.readiness, config.compat, config.in_pod).with_embedded(options.embedded);
+        let prober = Prober::new(&config.readiness, config.compat, config.in_pod).with_embedded(config.embedded);
         let drain = Drain::new(config.drain);
         let counts_responses = limiter.is_none() && config.compat == Compat::Better;
         Sidecar {
-            settings: ProxySettings::new(config.compat, &options),
+            settings: ProxySettings::new(&config),
             trust_without_secret: Trust { peers: Ranges::nobody(), ..config.trust.clone() },
-            app: AppAddress::new(config.app, &options.app_fallbacks),
+            app: AppAddress::new(config.app, &config.app_fallbacks),
             responses: if counts_responses { Some(ResponseCounter::default()) } else { None },
             config,
-            options,
             limiter,
             abandoned: Abandoned::default(),
             drain,
@@ -127,13 +124,13 @@ impl Sidecar {
     ) -> InFlightGuard {
         let kind = if is_proxied { Kind::Proxied } else { Kind::Direct };
         self.timeline.lock().enter(at, kind);
-        let entry = self.options.activity.as_ref().map(|activity| activity.enter(at, lifespan()));
+        let entry = self.config.activity.as_ref().map(|activity| activity.enter(at, lifespan()));
         InFlightGuard { sidecar: self.clone(), entry, kind, has_left_timeline: false }
     }
 
     /// Whether any request or stream is open. Only a sidecar that records its activity knows.
     pub(crate) fn has_open_requests(&self) -> bool {
-        self.options.activity.as_ref().is_some_and(|open| open.endless() + open.requests() > 0)
+        self.config.activity.as_ref().is_some_and(|open| open.endless() + open.requests() > 0)
     }
 
     /// Sets the busy lease to end after `duration`. A duration of zero ends the lease now.
@@ -142,7 +139,7 @@ impl Sidecar {
         let until = if duration.is_zero() { None } else { Some(now + duration) };
         self.timeline.lock().busy(now, until);
         self.drain.hold(until);
-        if let Some(activity) = &self.options.activity {
+        if let Some(activity) = &self.config.activity {
             activity.set_lease(until);
         }
     }
@@ -171,7 +168,7 @@ impl Sidecar {
         {
             timeline.set_capacity(capacity);
         }
-        if self.options.activity.as_ref().is_some_and(|activity| activity.is_busy()) {
+        if self.config.activity.as_ref().is_some_and(|activity| activity.is_busy()) {
             // The autoscaler subtracts the proxied load, which activators report too, so the busy load comes on top.
             report.average_concurrency = report.average_concurrency.max(report.average_proxied_concurrency + BUSY_LOAD);
             report.request_count = report.request_count.max(report.proxied_request_count + BUSY_LOAD);
@@ -253,11 +250,11 @@ impl InFlightGuard {
     /// Returns the token that the sidecar's owner cancels when it shuts down, if there is an owner.
     fn count_as_endless(&mut self) -> Option<CancellationToken> {
         let entry = self.entry.as_mut()?;
-        let activity = self.sidecar.options.activity.as_ref()?;
+        let activity = self.sidecar.config.activity.as_ref()?;
         let endless_entry = activity.enter(clock::now(), Lifespan::Endless);
         activity.leave(*entry);
         *entry = endless_entry;
-        self.sidecar.options.owner_stops.clone()
+        self.sidecar.config.owner_stops.clone()
     }
 
     /// Stops counting the request at `at`. Dropping the guard does the same, but has to read the clock.
@@ -270,7 +267,7 @@ impl InFlightGuard {
 impl Drop for InFlightGuard {
     fn drop(&mut self) {
         if let Some(entry) = self.entry
-            && let Some(activity) = &self.sidecar.options.activity
+            && let Some(activity) = &self.sidecar.config.activity
         {
             activity.leave(entry);
         }

@@ -4,7 +4,6 @@
 //! that a controller would set.
 
 use crate::{HELP, flags};
-use queue_proxy::Options;
 use queue_proxy::env::{self, Settings};
 use runtime::config::env::Env;
 
@@ -34,7 +33,6 @@ const STANDALONE_DEFAULTS: [(&str, &str); 17] = [
 
 pub(crate) struct Startup {
     pub(crate) settings: Settings,
-    pub(crate) options: Options,
     pub(crate) warnings: Vec<String>,
 }
 
@@ -57,14 +55,13 @@ pub(crate) fn read() -> Result<Startup, Vec<String>> {
         // In a pod, an unknown argument may be meant for Knative's sidecar.
         if is_standalone { env.fault(error) } else { env.warn(error) }
     }
-    let settings = env::read(&mut env, |file| file.is_file());
-    let mut options = Options::read(&mut env);
-    options.standalone = is_standalone;
+    let mut settings = env::read(&mut env, |file| file.is_file());
+    settings.config.standalone = is_standalone;
     let warnings = env.warnings(HELP);
     if is_standalone {
         env.explain_faults(&warnings);
     }
-    match env.finish(Startup { settings, options, warnings }) {
+    match env.finish(Startup { settings, warnings }) {
         Ok(startup) => Ok(startup),
         Err(errors) if is_standalone => Err(errors.lines().iter().map(|error| flags::with_flag_hint(error)).collect()),
         Err(errors) => Err(errors.lines().to_vec()),

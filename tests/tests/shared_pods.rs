@@ -257,8 +257,7 @@ async fn a_body_of_any_length_and_timing_survives_a_handback() {
     for how in [Upload::InOnePiece, Upload::AfterItsHead, Upload::Http2] {
         for length in BODY_LENGTHS {
             let app = App::gated().await;
-            let sidecar =
-                TestSidecar::with(app.address, 1, |_, options| options.app_protocol = AppProtocol::Http1).await;
+            let sidecar = TestSidecar::with(app.address, 1, |config| config.app_protocol = AppProtocol::Http1).await;
             let activator = TestActivator::start(1).await;
             activator.ready(&[("a", sidecar.address)]).await;
             // This leaves a pooled connection.

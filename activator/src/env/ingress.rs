@@ -7,17 +7,16 @@ use std::time::Duration;
 
 /// How the ingress ports treat their clients.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct IngressSettings {
     /// The peers that may set internal and forwarding headers. By default there are none, unlike on the other
     /// ports.
     pub trust: Trust,
     /// Load balancers whose connections start with a PROXY protocol header.
-    pub proxy_protocol_from: Ranges,
+    pub(crate) proxy_protocol_from: Ranges,
     /// How long a client may take to send a request head.
-    pub header_timeout: Duration,
+    pub(crate) header_timeout: Duration,
     /// How long a connection stays open without a request.
-    pub idle_timeout: Duration,
+    pub(crate) idle_timeout: Duration,
     /// Writes one JSON line per request to standard output.
     pub access_log: bool,
 }

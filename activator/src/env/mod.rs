@@ -8,13 +8,11 @@ pub(crate) mod ingress;
 #[cfg(test)]
 mod tests;
 
-pub use crate::released::env::{Settings, read};
-
 use crate::config::{AuthServers, Cluster, Config};
 use crate::stats::websocket;
-use http_proxy::config::http1::Http1;
 use http_proxy::message::trust::Trust;
 use http_proxy::net::tls;
+use http_proxy::server::client_timeouts::ClientTimeouts;
 use model::compat::Compat;
 use model::duration;
 use observe::config::{Metrics, Rules, Tracing};
@@ -25,7 +23,7 @@ use runtime::config::env::Env;
 use runtime::config::flags::{AUTOSCALER, METRICS_LISTEN};
 use runtime::telemetry::Format;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 // These ports are Knative's.
@@ -59,9 +57,7 @@ pub enum Autoscaler {
 
 /// Everything that the program reads from its environment.
 #[derive(Clone)]
-#[non_exhaustive]
-#[doc(hidden)]
-pub struct ProgramSettings {
+pub struct Settings {
     /// The activator's settings. They allow no auth server until the platform changes that.
     pub config: Config,
     /// The namespace, name and address used in telemetry.
@@ -75,23 +71,12 @@ pub struct ProgramSettings {
     pub tls: Option<tls::Settings>,
     /// Where stats are sent.
     pub autoscaler: Autoscaler,
-    /// Where snapshots come from.
-    pub platform: Platform,
-    /// The obsolete `ZEROSCALE_HTTP1`. `hyper` is an error, or only a warning with the feature `hyper-http1`.
-    pub http1: Http1,
     /// The number of threads that serve requests.
     pub workers: usize,
     /// How long the activator keeps accepting requests after SIGTERM.
     pub settle: Duration,
     /// The log's format and level.
     pub log: (Format, tracing::Level),
-}
-
-/// Where snapshots come from.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Platform {
-    /// A YAML file (`file:PATH`).
-    File(PathBuf),
 }
 
 /// The addresses of the listeners. Port 0 lets the system choose.
@@ -120,8 +105,7 @@ impl Ports {
 
 /// Reads all settings. Invalid values are replaced so that one pass finds every error; use the result only if
 /// `env` has none. `resolv_conf` is the content of `/etc/resolv.conf`.
-#[doc(hidden)]
-pub fn read_settings(env: &mut Env, resolv_conf: &str) -> ProgramSettings {
+pub fn read(env: &mut Env, resolv_conf: &str) -> Settings {
     let compat: Compat = env.own("ZEROSCALE_COMPAT", str::parse).unwrap_or_default();
     let pod_name = env.required_name("POD_NAME", compat);
     let pod_ip = env.required_name("POD_IP", compat);
@@ -139,6 +123,8 @@ pub fn read_settings(env: &mut Env, resolv_conf: &str) -> ProgramSettings {
     let probing = read_probing(env);
     config.cluster = Some(Cluster { domain: domain.as_str().into(), address: normalize_ip(&pod_ip).into(), probing });
     read_limits(env, &mut config);
+    config.ingress = ingress::IngressSettings::read(env);
+    config.client_timeouts = ClientTimeouts::read(env);
 
     let autoscaler = env.own("ZEROSCALE_AUTOSCALER", |text| parse_autoscaler(text, compat)).unwrap_or_else(|| {
         let autoscaler = format!("autoscaler.{namespace}.svc.{domain}:{AUTOSCALER_PORT}");
@@ -151,7 +137,6 @@ pub fn read_settings(env: &mut Env, resolv_conf: &str) -> ProgramSettings {
         ));
     }
     validate_idle_connections(env);
-    let platform = read_platform(env);
     let mut observe = read_observability(env, compat);
     let metrics_address = METRICS_LISTEN.read_address(env);
     if let Some(address) = metrics_address {
@@ -164,7 +149,7 @@ pub fn read_settings(env: &mut Env, resolv_conf: &str) -> ProgramSettings {
         pod_ip: pod_ip.into(),
         ..Identity::default()
     };
-    ProgramSettings {
+    Settings {
         config,
         identity,
         ports,
@@ -172,8 +157,6 @@ pub fn read_settings(env: &mut Env, resolv_conf: &str) -> ProgramSettings {
         observe,
         tls: read_tls(env, compat),
         autoscaler,
-        platform,
-        http1: Http1::read(env),
         workers: env.own("ZEROSCALE_WORKERS", parse_workers).unwrap_or_else(default_workers),
         settle: env.duration("ZEROSCALE_DRAIN_SETTLE").unwrap_or(SETTLE),
         log: read_log(env),
@@ -321,23 +304,6 @@ fn read_tls(env: &mut Env, compat: Compat) -> Option<tls::Settings> {
         return None;
     }
     Some(tls::variables::read(env, "ACTIVATOR", Path::new(&folder), compat))
-}
-
-fn read_platform(env: &mut Env) -> Platform {
-    const NAME: &str = "ZEROSCALE_PLATFORM";
-    if env.raw(NAME).is_none_or(str::is_empty) {
-        let hint = if env.is_by_hand() { "; set --snapshots" } else { "" };
-        env.fault(format!("required key {NAME} missing value{hint}"));
-    }
-    env.own(NAME, parse_platform).unwrap_or_else(|| Platform::File(PathBuf::new()))
-}
-
-/// Parses `file:PATH`. The program handles `kubernetes` and `knative` before it reads these settings.
-fn parse_platform(text: &str) -> Result<Platform, String> {
-    match text.strip_prefix("file:") {
-        Some(path) if !path.is_empty() => Ok(Platform::File(path.into())),
-        _ => Err(format!("`{text}` is neither file:PATH, kubernetes nor knative")),
-    }
 }
 
 fn parse_autoscaler(text: &str, compat: Compat) -> Result<Autoscaler, String> {

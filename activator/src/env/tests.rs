@@ -1,28 +1,23 @@
 use super::*;
 
-const GOOD: [(&str, &str); 4] = [
-    ("POD_NAME", "activator-1"),
-    ("POD_IP", "10.0.0.7"),
-    ("SYSTEM_NAMESPACE", "knative-serving"),
-    ("ZEROSCALE_PLATFORM", "file:/world.yaml"),
-];
+const GOOD: [(&str, &str); 3] =
+    [("POD_NAME", "activator-1"), ("POD_IP", "10.0.0.7"), ("SYSTEM_NAMESPACE", "knative-serving")];
 
-fn with(lines: &[(&str, &str)], without: &[&str]) -> Result<ProgramSettings, Vec<String>> {
+fn with(lines: &[(&str, &str)], without: &[&str]) -> Result<Settings, Vec<String>> {
     let kept = GOOD.iter().filter(|(name, _)| !without.contains(name));
     let mut env = Env::new(kept.chain(lines).map(|(name, value)| (name.into(), value.into())));
-    let settings = read_settings(&mut env, "search knative-serving.svc.prod svc.prod prod");
+    let settings = read(&mut env, "search knative-serving.svc.prod svc.prod prod");
     env.finish(settings).map_err(|faults| faults.lines().to_vec())
 }
 
-fn settings(lines: &[(&str, &str)]) -> ProgramSettings {
+fn settings(lines: &[(&str, &str)]) -> Settings {
     with(lines, &[]).unwrap_or_else(|faults| panic!("{faults:?}"))
 }
 
 #[test]
-fn knatives_variables_and_the_platform_are_sufficient() {
+fn knatives_variables_are_sufficient() {
     let settings = settings(&[]);
     assert_eq!((&*settings.config.pod_name, &*settings.identity.pod_ip), ("activator-1", "10.0.0.7"));
-    assert_eq!(settings.platform, Platform::File("/world.yaml".into()));
     let autoscaler = "autoscaler.knative-serving.svc.prod:8080".to_owned();
     let reference = websocket::Settings { autoscaler, compat: Compat::Better };
     assert_eq!(settings.autoscaler, Autoscaler::Websocket(reference));
@@ -40,7 +35,7 @@ fn knatives_variables_and_the_platform_are_sufficient() {
 
 #[test]
 fn all_missing_variables_are_reported_at_once() {
-    let required = ["POD_NAME", "POD_IP", "SYSTEM_NAMESPACE", "ZEROSCALE_PLATFORM"];
+    let required = ["POD_NAME", "POD_IP", "SYSTEM_NAMESPACE"];
     let faults = with(&[], &required).map(|_| ()).unwrap_err();
     let expected: Vec<String> = required.iter().map(|name| format!("required key {name} missing value")).collect();
     assert_eq!(faults, expected);
@@ -61,8 +56,6 @@ fn each_error_names_its_variable() {
         ("ZEROSCALE_COMPAT", "lax"),
         ("ZEROSCALE_TRUSTED_PEERS", "10.0.0.0/99"),
         ("ZEROSCALE_TRUSTED_PROXIES", "all"),
-        ("ZEROSCALE_PLATFORM", "kubernetes"),
-        ("ZEROSCALE_PLATFORM", "file:"),
         ("ZEROSCALE_AUTOSCALER", "autoscaler"),
         ("ZEROSCALE_POD_ADDRESSABILITY", "maybe"),
         ("ZEROSCALE_MESH", "yes"),

@@ -171,7 +171,7 @@ impl AccessLog {
         match how {
             Ended::Whole => None,
             Ended::Broken => Some(ReasonCode::BadAnswer),
-            Ended::Limit(reason) => Some(ReasonCode::from(reason)),
+            Ended::Limit(reason) => Some(reason),
             Ended::Left => Some(ReasonCode::ClientGone),
         }
     }

@@ -260,7 +260,7 @@ async fn call_own_route(
 }
 
 /// Makes a brief attempt to read a response's body to its end.
-async fn discard(body: impl hyper::body::Body<Error: std::error::Error + Send + Sync + 'static>) {
+async fn discard(body: impl http_body::Body<Error: std::error::Error + Send + Sync + 'static>) {
     let _ = timeout(BODY_TIMEOUT, Limited::new(body, BODY_BYTES_MAX).collect()).await;
 }
 

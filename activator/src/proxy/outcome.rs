@@ -51,7 +51,7 @@ impl Meter for Cutoff {
 
     fn ended(&mut self, how: Ended, _: Instant) {
         match how {
-            Ended::Limit(reason) => self.revision.note_cut_off(reason.into()),
+            Ended::Limit(reason) => self.revision.note_cut_off(reason),
             Ended::Broken => self.revision.note_cut_off(ReasonCode::BadAnswer),
             Ended::Whole | Ended::Left => {}
         }

@@ -6,6 +6,7 @@ use super::{memory, reject, respond};
 use crate::Activator;
 use http::header::{CONTENT_TYPE, HeaderValue};
 use http::{Method, Response, StatusCode, Version};
+use http_body::Body as _;
 use http_proxy::body::Body;
 use http_proxy::body::incoming::Incoming;
 use http_proxy::body::request::RequestBody;
@@ -19,9 +20,8 @@ use http_proxy::message::upgrade::decline_http2;
 use http_proxy::message::{grpc_status, headers, scrape};
 use http_proxy::server::downstream::Downstream;
 use http_proxy::server::refusal::Refusal;
-use hyper::body::Body as _;
+use observe::Arrival;
 use observe::RequestTelemetry;
-use observe::facts::Arrival;
 use std::sync::Arc;
 use tokio::time::Instant;
 

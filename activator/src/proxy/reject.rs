@@ -101,7 +101,7 @@ mod tests {
     use bytes::Bytes;
 
     fn text(refusal: Refusal) -> (StatusCode, Bytes) {
-        use hyper::body::Body as _;
+        use http_body::Body as _;
         let response = as_knative(refusal);
         let status = response.status();
         let mut body = response.into_body();

@@ -26,7 +26,6 @@ use http_proxy::server::tunnel::{TunnelOptions, open_tunnel};
 use http_proxy::server::{refusal, tunnel};
 use model::moment::Moment;
 use model::revision::NO_LIMIT;
-use std::sync::atomic::Ordering;
 
 /// What a request keeps until its response or its upgraded connection has ended. Dropping it releases everything.
 struct Resources {
@@ -145,7 +144,7 @@ fn record_outcome(ctx: &mut RequestContext, permit: &Permit, head: &ResponseHead
 fn tunnel_options(ctx: &RequestContext, is_websocket: bool, stream: Option<OpenStream>) -> TunnelOptions {
     let (timeouts, _progress_timeout) = upstream::timeouts(ctx);
     let limits = tunnel::Limits { life: timeouts.upgrade, idle: timeouts.idle };
-    let requires_first_byte = ctx.session.activator.shared.time_out_mute_tunnels.load(Ordering::Relaxed);
+    let requires_first_byte = ctx.session.activator.shared.config.time_out_mute_tunnels;
     let first_byte = if requires_first_byte { timeouts.response_start } else { None };
     TunnelOptions { is_websocket, limits, first_byte, stream, revision: Some(ctx.revision.id.clone()) }
 }

@@ -10,7 +10,6 @@ use crate::routing::filters::Matched;
 use crate::{Activator, Listener};
 use futures::future::{BoxFuture, Either};
 use http_proxy::body::incoming::Incoming;
-use http_proxy::body::replay::PrefixBudget;
 use http_proxy::message::request::RequestHead;
 use http_proxy::server::client_timeouts::ClientTimeouts;
 use http_proxy::server::downstream::Downstream;
@@ -107,7 +106,7 @@ fn after_routing(mut session: Session, routed: Outcome, mut request: InboundRequ
     let Ok(revision) = &routed else { return admit_routed(session, routed, request) };
     let Some(body) = request.body.streamed() else { return admit_routed(session, routed, request) };
     // From here on, the buffered body counts against its revision's budget.
-    body.charge_to(&PrefixBudget::shared(&revision.budgets.bytes));
+    body.charge_to(&revision.budgets.bytes);
     if !small_body::is_awaited(&session, revision, body) {
         return admit_routed(session, routed, request);
     }

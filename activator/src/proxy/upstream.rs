@@ -23,7 +23,7 @@ use http_proxy::server::abandoned::AbandonGuard;
 use http_proxy::server::refusal::Refusal;
 use model::moment::Moment;
 use model::revision::Timeouts;
-use model::world::Protocol;
+use model::service::Protocol;
 use policy::admission::eject::FailureKind;
 use routes::rule::Rule;
 use runtime::clock;

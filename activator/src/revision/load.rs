@@ -65,7 +65,7 @@ impl Revision {
     pub(crate) fn announce(&self) -> Option<MeterReport> {
         let mut meter = self.meter.lock();
         self.burst.note_early_report(meter.in_progress());
-        meter.announce_beyond(self.reported(), clock::now())
+        meter.announce(self.reported(), clock::now())
     }
 
     /// Ends the current second, and returns its report if there was activity.

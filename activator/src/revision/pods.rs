@@ -13,7 +13,7 @@ use http_proxy::message::name::Name;
 use http_proxy::message::secret::Secret;
 use http_proxy::server::abandoned::Abandoned;
 use model::moment::Moment;
-use model::world::PodName;
+use model::service::PodName;
 use parking_lot::RwLock;
 use pingora_ketama::{Bucket, Continuum};
 use policy::admission::admit::PodKey;
@@ -450,7 +450,7 @@ impl Pods {
 mod tests {
     use super::*;
     use http_proxy::admission::limiter::{Acquisition, Permit};
-    use model::world::Holding;
+    use model::service::Holding;
     use policy::admission::admit::Bounds;
     use policy::admission::pick::Rule;
     use tokio::sync::watch;

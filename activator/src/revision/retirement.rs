@@ -1,6 +1,6 @@
 //! Publishes the removed pods that still serve requests, so that the platform does not stop them yet.
 
-use model::world::{Holding, PodName};
+use model::service::{Holding, PodName};
 use parking_lot::Mutex;
 use policy::admission::admit::PodKey;
 use std::collections::BTreeMap;

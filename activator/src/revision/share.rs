@@ -12,7 +12,7 @@
 use crate::revision::condition::Condition;
 use crate::revision::pods::Pod;
 use model::compat::Compat;
-use model::world::PodName;
+use model::service::PodName;
 use policy::discovery::backends::{Backends, Destination};
 use policy::discovery::endpoints::Place;
 use policy::sharding::assign::{CAPACITY_MAX, Plan, Target, plan};

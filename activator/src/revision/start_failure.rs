@@ -4,7 +4,7 @@
 
 use http_proxy::message::reason_code::ReasonCode;
 use http_proxy::server::refusal::Refusal;
-use model::world::{StartFailure, StartFailureKind};
+use model::service::{StartFailure, StartFailureKind};
 use parking_lot::Mutex;
 use policy::admission::admit::Refused;
 use std::sync::Arc;

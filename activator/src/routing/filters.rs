@@ -11,7 +11,7 @@ use http_proxy::message::head::bare_host;
 use http_proxy::message::request::RequestHead;
 use http_proxy::message::spelling::is_same_name;
 use http_proxy::server::refusal::Refusal;
-use model::world::Protocol;
+use model::service::Protocol;
 use routes::config::Port;
 use routes::rule::SUCCESSES;
 use routes::{Backend, Filters, HeaderChanges, Redirect};

@@ -6,7 +6,7 @@ use crate::guards::Registry;
 use crate::revision::Revision;
 use arc_swap::{ArcSwap, Guard};
 use model::revision::RevisionId;
-use model::world::Routes;
+use model::service::Routes;
 use routes::Target;
 use routes::config::RouteConfig;
 use std::collections::{BTreeMap, HashMap};

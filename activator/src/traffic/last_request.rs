@@ -11,7 +11,6 @@ const PATH_BYTES_MAX: usize = 200;
 const METHOD_CHARS_MAX: usize = 20;
 
 /// A sampled request, as the status API reports it.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 pub struct LastRequest {

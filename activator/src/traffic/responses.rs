@@ -17,7 +17,6 @@ const PERIOD: Duration = Duration::from_secs(60);
 const FORGET_AFTER: Duration = Duration::from_secs(300);
 
 /// What became of the requests of the last one or two minutes.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 pub struct Recent {

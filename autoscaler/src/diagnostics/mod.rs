@@ -1,7 +1,6 @@
 //! Read-only views of the scaler: [`status`], [`why`], Prometheus metrics, and recordings
 //! ([`record`]) that [`explain`] replays. Nothing here changes a decision.
 
-#[doc(hidden)]
 pub mod admin;
 pub(crate) mod capacity;
 pub(crate) mod doze;
@@ -11,7 +10,6 @@ pub(crate) mod needs;
 pub mod record;
 pub mod report;
 pub mod signals;
-#[doc(hidden)]
 pub mod sleep;
 pub mod status;
 pub mod text;
@@ -24,9 +22,8 @@ use model::revision::RevisionId;
 use policy::load::collect::Silence;
 use record::{Ask, Recording, Refused};
 use runtime::clock;
-use status::RevisionStatus;
+use why::Explanation;
 use why::inquiry::Inquiry;
-use why::{Explanation, Why};
 
 impl Autoscaler {
     /// Records the scaler's inputs and decisions until the recording is dropped.
@@ -45,31 +42,17 @@ impl Autoscaler {
         self.tap.attach(&self.config, ask, now)
     }
 
-    /// Returns each revision's pods and recent decisions.
-    pub fn status(&self) -> Vec<RevisionStatus> {
-        let now = clock::now();
-        self.deciders
-            .lock()
-            .sorted()
-            .into_iter()
-            .map(|(id, decider)| RevisionStatus::of(id, decider, now, status::DECISIONS_SHOWN))
-            .collect()
-    }
-
     /// Explains the pod count of a service or revision, now or `at` an earlier time. It may take
     /// milliseconds, but blocks decisions only while copying their state.
     ///
     /// # Errors
     /// If the name is unknown or the history does not cover that time.
-    pub fn why(&self, name: &str, at: Option<Moment>, now: Moment) -> Result<Vec<Why>, why::Refused> {
-        Ok(self.explanations(name, at, now)?.into_iter().map(|explanation| explanation.why).collect())
-    }
-
-    /// Like [`Autoscaler::why`], but also returns the signals' demand and the other details of an [`Explanation`].
-    ///
-    /// # Errors
-    /// As [`Autoscaler::why`].
-    pub fn explanations(&self, name: &str, at: Option<Moment>, now: Moment) -> Result<Vec<Explanation>, why::Refused> {
+    pub(crate) fn explanations(
+        &self,
+        name: &str,
+        at: Option<Moment>,
+        now: Moment,
+    ) -> Result<Vec<Explanation>, why::Refused> {
         if at.is_some_and(|at| at > now) {
             return Err(why::Refused::Future);
         }

@@ -23,7 +23,6 @@ const RECENT_SECONDS: i64 = 3;
 /// One revision in `GET /status`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
-#[non_exhaustive]
 pub struct RevisionReport {
     /// The revision's pods and decisions.
     #[serde(flatten)]
@@ -67,25 +66,21 @@ impl RevisionReport {
     }
 
     /// Returns the state of the revision's last pod, while that pod dozes.
-    #[doc(hidden)]
     pub fn doze(&self) -> Option<&DozeReport> {
         self.doze.as_ref()
     }
 
     /// Returns `None` unless the revision has dependencies, or a service needs it now.
-    #[doc(hidden)]
     pub fn needs(&self) -> Option<&NeedsReport> {
         self.needs.as_ref()
     }
 
     /// Returns advice if the revision needs a concurrency limit or a target, and has neither.
-    #[doc(hidden)]
     pub fn capacity(&self) -> Option<&CapacityReport> {
         self.capacity.as_ref()
     }
 
     /// Returns the last wake-up and the next sleep, or `None` if the report comes from an earlier release.
-    #[doc(hidden)]
     pub fn sleep(&self) -> Option<&SleepReport> {
         self.sleep.as_ref()
     }
@@ -109,7 +104,6 @@ impl Autoscaler {
     }
 
     /// Reports one revision, with only its newest decision.
-    #[doc(hidden)]
     pub fn report_of(&self, id: &RevisionId) -> Option<RevisionReport> {
         let deciders = self.deciders.lock();
         let decisions_max = 1;

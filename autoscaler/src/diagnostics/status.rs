@@ -4,7 +4,7 @@ use super::signals::describe_inputs;
 use super::text::{self, Calculation};
 use crate::scaler::decider::{Decider, path_name, ready};
 pub use crate::scaler::demand::LimitStatus;
-use crate::scaler::history::{Record, Summary, limit_name};
+use crate::scaler::history::{Record, Summary};
 use model::moment::Moment;
 use model::revision::{Metric, RevisionId};
 use model::service::{Pod, ServiceSpec};
@@ -173,24 +173,24 @@ fn decision_status(record: &Record, spec: &ServiceSpec, now: Moment) -> Decision
 /// Returns a decision's limits in the order in which they applied: the limits of the request load, of the signals and
 /// of the scale bounds. A dependant that keeps the revision awake ([`Record::kept`]) is not among them.
 pub(super) fn applied_limits(record: &Record, spec: &ServiceSpec) -> Vec<LimitStatus> {
-    // `LimitKind` lists the limits in the order in which they apply, and `Override` is the last before the bounds.
-    let first_bound = record.steps().partition_point(|step| step.limit as u8 <= LimitKind::Override as u8);
+    // `LimitKind` lists the limits in the order in which they apply, and `Capacity` is the last before the bounds.
+    let first_bound = record.steps().partition_point(|step| step.limit as u8 <= LimitKind::Capacity as u8);
     let (load_steps, bound_steps) = record.steps().split_at(first_bound);
 
     let mut limits = Vec::new();
-    limits.extend(load_steps.iter().map(|step| limit_status(step, record, spec)));
+    limits.extend(load_steps.iter().map(|step| limit_status(step, spec)));
     if let Some(signals) = record.signals() {
         limits.extend_from_slice(&signals.limits);
     }
-    limits.extend(bound_steps.iter().map(|step| limit_status(step, record, spec)));
+    limits.extend(bound_steps.iter().map(|step| limit_status(step, spec)));
     limits
 }
 
-fn limit_status(step: &Step, record: &Record, spec: &ServiceSpec) -> LimitStatus {
+fn limit_status(step: &Step, spec: &ServiceSpec) -> LimitStatus {
     // If the revision may doze, the retention period includes the doze and ends with it. The limit is then named
     // after the doze.
     let is_doze = step.limit == LimitKind::Retention && doze::is_enabled(spec);
-    let name = if is_doze { DOZE.name } else { limit_name(step.limit, record.is_by_capacity()) };
+    let name = if is_doze { DOZE.name } else { step.limit.as_str() };
     LimitStatus { limit: name.to_owned(), from: step.from, to: step.to }
 }
 

@@ -3,7 +3,7 @@
 use crate::scaler::decider::{self, Decider};
 use model::moment::Moment;
 use model::revision::Metric;
-use model::world::Path;
+use model::service::Path;
 use policy::load::collect;
 
 #[derive(Clone, Copy, Debug)]

@@ -5,12 +5,10 @@
 
 mod load;
 mod query;
-#[doc(hidden)]
 pub mod server;
 mod service;
 mod tls;
 
-pub use crate::released::serve_keda as serve;
 pub use tls::{Tls, TlsFiles};
 
 /// The default of [`Settings::streams_max`]. It allows two streams for each service that a cluster can have, with

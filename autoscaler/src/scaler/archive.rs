@@ -108,7 +108,7 @@ impl Autoscaler {
     ///
     /// # Errors
     /// If the input cannot be read or is not a history.
-    pub fn read_history(&self, from: impl BufRead, now: Moment) -> io::Result<usize> {
+    pub(crate) fn read_history(&self, from: impl BufRead, now: Moment) -> io::Result<usize> {
         let histories = file::read(from, now, self.config.history_bytes_max)?;
         let mut deciders = self.deciders.lock();
         let count = histories.len();
@@ -117,13 +117,11 @@ impl Autoscaler {
         Ok(count)
     }
 
-    #[doc(hidden)]
     pub fn write_profiles(&self, to: &mut impl Write) -> io::Result<()> {
         self.current_profiles().write(to)
     }
 
     /// Reads what [`Autoscaler::write_profiles`] wrote. Call it before the first snapshot.
-    #[doc(hidden)]
     pub fn read_profiles(&self, from: impl Read) -> io::Result<()> {
         *self.profiles.lock() = Profiles::read(from)?;
         Ok(())

@@ -5,7 +5,7 @@ use super::decider::ready;
 use model::compat::Compat;
 use model::moment::Moment;
 use model::revision::{Metric, RevisionId};
-use model::world::Path;
+use model::service::Path;
 use proto::balance::Balance;
 use std::time::Duration;
 

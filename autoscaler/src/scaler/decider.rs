@@ -19,9 +19,8 @@ use crate::scaler::wakes::Wakes;
 use model::compat::Compat;
 use model::moment::Moment;
 use model::revision::RevisionId;
-use model::service::{Order, Pod, ServiceView};
+use model::service::{Order, Path, Pod, ServiceView};
 use model::stat::Stat;
-use model::world::Path;
 use policy::load::collect::{Collection, Silence};
 use policy::load::reporters::Reporters;
 use policy::load::scrape::Outcome;
@@ -80,8 +79,6 @@ impl Effect {
 pub(crate) struct Evaluated {
     pub(crate) evaluation: Evaluation,
     pub(crate) signals: Option<Arc<SignalsReport>>,
-    /// Whether a learned capacity has raised the decision.
-    pub(crate) by_capacity: bool,
     /// The value of [`Decider::wanted`] after the evaluation.
     pub(crate) wanted: Option<u32>,
     /// The order for the platform; `None` while `wanted` is, or if a reconciler has taken the decision.

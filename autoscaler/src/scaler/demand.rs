@@ -1,13 +1,11 @@
 //! The signals' part of a decision, as the history, recordings and diagnostics store it.
 
-use policy::scaling::capacity;
-use policy::signal::{Demand, Rule, SignalDemand};
+use policy::signal::{Demand, SignalDemand};
 use serde::{Deserialize, Serialize};
 
 /// The demand of CPU, memory and triggers in one decision.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
-#[non_exhaustive]
 pub struct SignalsReport {
     /// The role of requests: `scale`, `wake` (they need one pod at most) or `never` (a worker).
     pub requests: String,
@@ -24,7 +22,6 @@ pub struct SignalsReport {
 /// One resource or trigger.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
-#[non_exhaustive]
 pub struct SignalReport {
     /// The trigger's name, or the resource with its container, as in `cpu` and `cpu/app`.
     pub name: String,
@@ -69,16 +66,6 @@ impl SignalsReport {
             sources: demand.signals.iter().map(SignalReport::of).collect(),
             limits: limits.collect(),
             cooldown_seconds: demand.cooldown.map(|left| left.as_millis() as f64 / 1000.0),
-        }
-    }
-
-    /// Renames the schedule's limit to that of a learned capacity. The policy is given a single minimum pod count, and
-    /// always reports it as a schedule's.
-    pub(crate) fn attribute_floor_to_capacity(&mut self) {
-        for status in &mut self.limits {
-            if status.limit == Rule::Schedule.as_str() {
-                capacity::RULE.clone_into(&mut status.limit);
-            }
         }
     }
 

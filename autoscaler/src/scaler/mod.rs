@@ -9,7 +9,6 @@
 //! This file has the rounds of evaluations. The autoscaler's other inputs each have a module: `revisions` for
 //! snapshots, `reports` for stats and scrapes, `signals` for readings, and `needs` for what dependants need.
 
-#[doc(hidden)]
 pub mod archive;
 mod balance;
 mod config;
@@ -19,7 +18,6 @@ pub(crate) mod demand;
 pub(crate) mod durations;
 pub(crate) mod early;
 pub(crate) mod history;
-#[doc(hidden)]
 pub mod journal;
 pub(crate) mod kept;
 mod needs;
@@ -33,14 +31,11 @@ mod signals;
 #[cfg(test)]
 mod silence_tests;
 pub mod state;
-#[doc(hidden)]
-pub mod task;
+pub(crate) mod task;
 #[cfg(test)]
 mod tests;
 mod unlisted;
 pub(crate) mod wakes;
-
-pub use crate::released::{Links, run};
 
 use crate::stats::forward::Owners;
 pub use config::{AFTER_ANSWERS, Config};
@@ -54,7 +49,6 @@ use model::service::Order;
 use pace::Pace;
 pub use pace::Tick;
 use parking_lot::Mutex;
-use policy::released::convert::Converter;
 use policy::scaling::reconciler::Reconciler;
 use policy::scaling::saved::{self, Saved};
 use recording::tap::Tap;
@@ -90,8 +84,6 @@ pub struct Autoscaler {
     pub(crate) why_lock: Arc<Mutex<()>>,
     /// Wakes the decision loop when a revision becomes due between ticks.
     work_due: Arc<Notify>,
-    /// Converts the snapshots that callers of the released API pass.
-    pub(crate) converter: Arc<Mutex<Converter>>,
 }
 
 impl Autoscaler {
@@ -111,7 +103,6 @@ impl Autoscaler {
             tap: Arc::default(),
             why_lock: Arc::default(),
             work_due: Arc::default(),
-            converter: Arc::default(),
         }
     }
 
@@ -153,13 +144,11 @@ impl Autoscaler {
     }
 
     /// Returns why [`state::keep`] cannot save at present, if it cannot.
-    #[doc(hidden)]
     pub fn state_error(&self) -> Option<String> {
         self.state_error.lock().clone()
     }
 
     /// Returns what has been learned about a revision's requests and starts.
-    #[doc(hidden)]
     pub fn profile(&self, revision: &RevisionId) -> Profile {
         self.deciders.lock().get(revision).map(|decider| decider.backlog.profile()).unwrap_or_default()
     }
@@ -206,7 +195,6 @@ impl Autoscaler {
     }
 
     /// Evaluates every revision that is due, and returns the orders.
-    #[doc(hidden)]
     pub fn evaluate_all_due(&self, now: Moment) -> Vec<Order> {
         let mut orders = Vec::new();
         self.evaluate_due(usize::MAX, now, |order| orders.push(order));
@@ -214,7 +202,6 @@ impl Autoscaler {
     }
 
     /// Evaluates up to `limit` revisions that are due, and passes their orders to `send`.
-    #[doc(hidden)]
     pub fn evaluate_due(&self, limit: usize, now: Moment, mut send: impl FnMut(Order)) {
         let began = Instant::now();
         let mut deciders = self.deciders.lock();
@@ -258,10 +245,10 @@ impl Autoscaler {
 
     /// Sends urgent orders without waiting. If the channel is full, the order is dropped and its revision is evaluated
     /// again as soon as there is room.
-    pub(crate) fn give(&self, orders: Vec<Order>, to: &mpsc::Sender<impl From<Order>>) {
+    pub(crate) fn give(&self, orders: Vec<Order>, to: &mpsc::Sender<Order>) {
         for order in orders {
             if let Ok(permit) = to.try_reserve() {
-                permit.send(order.into());
+                permit.send(order);
             } else {
                 self.deciders.lock().make_due(&order.revision);
                 self.work_due.notify_one();

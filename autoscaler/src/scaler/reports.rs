@@ -29,7 +29,6 @@ impl Autoscaler {
     }
 
     /// Records one pod's count of responses.
-    #[doc(hidden)]
     pub fn record_responses(&self, revision: &RevisionId, responses: Responses, now: Moment) {
         if let Some(decider) = self.deciders.lock().get_mut(revision)
             && decider.has_use_for(&responses)
@@ -39,7 +38,6 @@ impl Autoscaler {
     }
 
     /// Records stats, and returns the orders that pokes among them caused.
-    #[doc(hidden)]
     pub fn record_stats(&self, batch: &StatBatch, now: Moment) -> Vec<Order> {
         let mut deciders = self.deciders.lock();
         let mut orders = Vec::new();

@@ -8,8 +8,7 @@ use crate::stats::forward::Owners;
 use model::moment::Moment;
 use model::profile::Profile;
 use model::revision::RevisionId;
-use model::service::{ServiceView, Snapshot};
-use model::world::Path;
+use model::service::{Path, ServiceView, Snapshot};
 use policy::scaling::active::{Active, Activity, Idle};
 use policy::scaling::capacity;
 use policy::scaling::reconciler::Takeover;
@@ -19,7 +18,6 @@ impl Autoscaler {
     /// Adds, updates and removes deciders to match a snapshot. New deciders are due immediately.
     ///
     /// The decision loop calls this method, and a simulation calls it with its own clock.
-    #[doc(hidden)]
     pub fn apply(&self, snapshot: &Snapshot, now: Moment) {
         let owners = self.owners.as_ref().map(|owners| owners.borrow().clone());
         let owners = owners.as_deref();

@@ -17,7 +17,7 @@ const BYTE_ORDER_MARK: char = '\u{feff}';
 /// A minimum pod count that applies during recurring periods.
 #[derive(Clone, Debug)]
 pub struct Schedule {
-    pub revision: RevisionId,
+    pub(crate) revision: RevisionId,
     start: Crontab,
     end: Crontab,
     pods: i32,
@@ -73,7 +73,7 @@ impl Schedule {
     }
 
     /// Returns the minimum pod count, if the schedule is active at `now`.
-    pub fn floor(&mut self, now: Moment) -> Option<i32> {
+    pub(crate) fn floor(&mut self, now: Moment) -> Option<i32> {
         let millis = now.unix_millis();
         let cached = self.cached.filter(|period| (period.since..period.until).contains(&millis));
         let period = cached.unwrap_or_else(|| self.period_from(millis));

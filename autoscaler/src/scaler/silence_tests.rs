@@ -4,9 +4,8 @@ use super::{Autoscaler, Config};
 use fastrand::Rng;
 use model::moment::Moment;
 use model::revision::RevisionId;
-use model::service::{Order, OwnPort, Pod, PodState, ServiceSpec, ServiceView, Snapshot};
+use model::service::{Order, OwnPort, Path, Pod, PodState, ServiceSpec, ServiceView, Snapshot};
 use model::stat::{Stat, StatBatch};
-use model::world::Path;
 use policy::load::collect::Silence;
 use std::sync::Arc;
 

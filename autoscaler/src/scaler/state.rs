@@ -9,7 +9,7 @@ use super::archive::Archive;
 use super::journal::{self, Extent, Journal, with_suffix};
 use model::moment::Moment;
 use model::revision::RevisionId;
-use model::world;
+use model::service;
 use parking_lot::Mutex;
 use policy::scaling::active::{Active, Activity};
 use policy::scaling::decider::Status;
@@ -30,7 +30,6 @@ use std::time::{Duration, Instant};
 pub const EVERY: Duration = Duration::from_secs(5);
 /// The least pause after a failed save, as a multiple of the time that the save took. On a full disk a save fails only
 /// at its end, so quick retries would keep the disk busy.
-#[doc(hidden)]
 pub const RETRY_PAUSE: u32 = 20;
 /// The size limit of one JSON value.
 const BYTES_MAX: u64 = 256 << 20;
@@ -97,7 +96,7 @@ impl Revision {
             active_since: activity.since().unix_nanos(),
             initialized: activity.initialized(),
             ordered: *ordered,
-            direct: *path == world::Path::Direct,
+            direct: *path == service::Path::Direct,
         }
     }
 
@@ -125,7 +124,7 @@ impl Revision {
             status: Status { desired: self.desired, excess_burst_capacity: self.excess_burst_capacity },
             activity: Activity::restore(active, moment(self.active_since), self.initialized),
             ordered: self.ordered,
-            path: if self.direct { world::Path::Direct } else { world::Path::Activator },
+            path: if self.direct { service::Path::Direct } else { service::Path::Activator },
         })
     }
 }
@@ -303,7 +302,7 @@ mod tests {
             status: Status { desired: 4, excess_burst_capacity: -3 },
             activity: Activity::restore(Active::Yes, at, true),
             ordered: Some(4),
-            path: world::Path::Direct,
+            path: service::Path::Direct,
         };
         BTreeMap::from([(RevisionId::new("default", "shop"), saved)])
     }

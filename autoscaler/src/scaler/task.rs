@@ -13,22 +13,22 @@ use tokio::sync::{mpsc, watch};
 const SLICE_MAX: usize = 256;
 
 /// An autoscaler's input and output channels.
-pub struct Links<O = Order> {
+pub struct Links {
     /// The platform's snapshots.
     pub snapshots: watch::Receiver<Arc<Snapshot>>,
     /// Carries orders to the platform.
-    pub orders: mpsc::Sender<O>,
+    pub orders: mpsc::Sender<Order>,
     /// The stats of sidecars and activators, or `None` if their server passes them to the autoscaler itself.
     pub stats: Option<StatSource>,
 }
 
 /// Runs the decision loop until `shutdown` stops.
-pub async fn run(autoscaler: Autoscaler, links: Links<impl From<Order>>, shutdown: Shutdown) {
+pub async fn run(autoscaler: Autoscaler, links: Links, shutdown: Shutdown) {
     decision_loop(&autoscaler, links, shutdown).await;
     autoscaler.end_recordings();
 }
 
-async fn decision_loop(autoscaler: &Autoscaler, links: Links<impl From<Order>>, shutdown: Shutdown) {
+async fn decision_loop(autoscaler: &Autoscaler, links: Links, shutdown: Shutdown) {
     let Links { mut snapshots, orders, mut stats } = links;
     let has_stats = stats.is_some();
     let mut owners = autoscaler.owners.clone();
@@ -63,7 +63,7 @@ async fn decision_loop(autoscaler: &Autoscaler, links: Links<impl From<Order>>, 
                 let Ok(mut permits) = permits else { return };
                 autoscaler.evaluate_due(slice, clock::now(), |order| {
                     if let Some(permit) = permits.next() {
-                        permit.send(order.into());
+                        permit.send(order);
                     }
                 });
             }

@@ -2,9 +2,8 @@
 
 use super::*;
 use model::revision::{RevisionId, ScaleSpec};
-use model::service::{Pod, PodState, ServiceSpec, ServiceView, Snapshot};
+use model::service::{Path, Pod, PodState, ServiceSpec, ServiceView, Snapshot};
 use model::stat::{Stat, StatBatch};
-use model::world::Path;
 use policy::load::collect::Silence;
 use policy::load::scrape::ScrapeError;
 use policy::scaling::active::{Active, Activity, Idle};

@@ -160,7 +160,6 @@ pub(crate) fn active_trigger(signals: &SignalsReport) -> Option<&str> {
 impl Autoscaler {
     /// Describes the cause of the load that is being reported for a revision. If that load wakes the revision,
     /// diagnostics show the description.
-    #[doc(hidden)]
     pub fn name_waker(&self, revision: &RevisionId, cause: String) {
         if let Some(decider) = self.deciders.lock().get_mut(revision) {
             decider.wakes.name_cause(revision, cause, clock::now());

@@ -1,16 +1,15 @@
 //! The revision that a request is for, in an activator that has taken in a
 //! snapshot of many.
 
+use activator::Links;
 use activator::config::{AuthServers, Config};
-use activator::serve::{self, Links};
 use activator::{Activator, Sockets};
 use criterion::Criterion;
 use http_proxy::message::trust::Trust;
 use http_proxy::server::worker::{Worker, Workers};
 use model::moment::Moment;
 use model::revision::RevisionId;
-use model::service::{ServiceView, Snapshot};
-use model::world::{Holding, Routes};
+use model::service::{Holding, Routes, ServiceView, Snapshot};
 use runtime::net::fds::Budget;
 use runtime::shutdown::Shutdown;
 use runtime::telemetry::stats;
@@ -43,11 +42,16 @@ pub(crate) fn run(criterion: &mut Criterion) {
 async fn with(count: usize, shutdown: &Shutdown) -> Activator {
     let (holding, mut taken_in) = watch::channel(Arc::new(Holding::default()));
     let (sink, _) = stats::link();
-    let activator = Activator::with_config(Config::new("bench", Trust::nobody(), AuthServers::Nowhere), sink, holding);
+    let activator = Activator::new(Config::new("bench", Trust::nobody(), AuthServers::Nowhere), sink, holding);
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let (world, seen) = watch::channel(Arc::new(snapshot(count)));
-    let links = Links { world: seen, workers: Workers::only(Worker::here(shutdown, Budget::unlimited())) };
-    tokio::spawn(serve::run(activator.clone(), Sockets { serving: vec![listener.into()] }, links, shutdown.clone()));
+    let links = Links { snapshots: seen, workers: Workers::only(Worker::here(shutdown, Budget::unlimited())) };
+    tokio::spawn(activator::run(
+        activator.clone(),
+        Sockets { serving: vec![listener.into()] },
+        links,
+        shutdown.clone(),
+    ));
     taken_in.wait_for(|held| held.version == 1).await.expect("it runs");
     drop(world);
     activator

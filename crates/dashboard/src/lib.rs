@@ -11,7 +11,6 @@ mod model;
 mod report;
 mod server;
 mod service;
-#[doc(hidden)]
 pub mod summary;
 mod viewers;
 mod warnings;
@@ -123,7 +122,6 @@ fn now() -> f64 {
 }
 
 /// One line for each service in these documents.
-#[doc(hidden)]
 pub fn summaries(documents: impl IntoIterator<Item = Document>) -> Vec<summary::Summary> {
     let mut model = Model::new(None);
     for (number, document) in documents.into_iter().enumerate() {

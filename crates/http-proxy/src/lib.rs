@@ -8,9 +8,6 @@
 //! each other, because their types do: a response body owns its upstream connection, which owns the
 //! request body that it still sends. Only trait objects could part them, with a call through a
 //! pointer for each frame.
-//!
-//! This crate is no API, and may change in any release. `plumbing` has the released paths.
-#![doc(hidden)]
 
 pub mod admission;
 pub mod body;
@@ -19,6 +16,5 @@ pub mod config;
 pub mod message;
 pub mod net;
 pub mod protocol;
-pub mod released;
 pub mod scheduling;
 pub mod server;

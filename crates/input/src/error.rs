@@ -106,7 +106,7 @@ impl Errors {
     }
 
     /// True if an error starts with this place.
-    pub fn has_at(&self, place: &str) -> bool {
+    pub(crate) fn has_at(&self, place: &str) -> bool {
         self.all.borrow().iter().any(|error| error.strip_prefix(place).is_some_and(|rest| rest.starts_with(": ")))
     }
 

@@ -68,7 +68,6 @@ impl Others {
 ///
 /// Unknown keys are reported first, and then the members' errors in their order. A struct also gets the member `field`,
 /// which is the mapping itself.
-#[doc(hidden)]
 #[macro_export]
 macro_rules! mapping {
     ($(

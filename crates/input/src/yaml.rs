@@ -47,7 +47,7 @@ impl Node {
     }
 
     /// Applies `change` to it and to everything in it.
-    pub fn visit(&mut self, change: &impl Fn(&mut Node)) {
+    pub(crate) fn visit(&mut self, change: &impl Fn(&mut Node)) {
         change(self);
         match &mut self.value {
             Value::List(items) => items.iter_mut().for_each(|item| item.visit(change)),

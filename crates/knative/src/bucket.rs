@@ -49,21 +49,12 @@ pub fn endpoints(bucket: &str, namespace: &str, owner: IpAddr) -> Value {
     })
 }
 
-/// The URLs for a bucket's stats: the owner's IP, then the Service, because a mesh may not route to individual pods.
-pub fn addresses(bucket: &str, namespace: &str, domain: &str, owner: IpAddr) -> [String; 2] {
-    let host = if owner.is_ipv4() { owner.to_string() } else { format!("[{owner}]") };
-    [format!("ws://{host}:{PORT}"), format!("ws://{bucket}.{namespace}.svc.{domain}:{PORT}")]
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn an_owner_is_reached_by_address_or_by_name() {
-        let [direct, by_name] = addresses("b", "ns", "cluster.local", "10.0.0.1".parse().unwrap());
-        assert_eq!((direct.as_str(), by_name.as_str()), ("ws://10.0.0.1:8080", "ws://b.ns.svc.cluster.local:8080"));
-        assert_eq!(addresses("b", "ns", "d", "fd00::1".parse().unwrap())[0], "ws://[fd00::1]:8080");
+    fn the_slice_has_the_family_of_the_owner() {
         assert_eq!(endpoint_slice("b", "ns", "fd00::1".parse().unwrap())["addressType"], "IPv6");
     }
 }

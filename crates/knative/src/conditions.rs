@@ -61,7 +61,7 @@ pub struct Conditions {
 
 impl Conditions {
     /// An empty set, for an object that is ready when those in `needed` are true.
-    pub const fn new(needed: &'static [&'static str]) -> Conditions {
+    pub(crate) const fn new(needed: &'static [&'static str]) -> Conditions {
         Conditions { needed, list: Vec::new() }
     }
 
@@ -83,12 +83,12 @@ impl Conditions {
     }
 
     /// True if that condition is there and holds.
-    pub fn holds(&self, kind: &str) -> bool {
+    pub(crate) fn holds(&self, kind: &str) -> bool {
         self.get(kind).is_some_and(|condition| condition.truth == Truth::True)
     }
 
     /// Starts a reconciliation: adds missing conditions, and resets `Ready` if the spec has changed.
-    pub fn begin(&mut self, new_generation: bool, now: Moment) {
+    pub(crate) fn begin(&mut self, new_generation: bool, now: Moment) {
         if self.get(READY).is_none() {
             self.set(READY, Truth::Unknown, "", "", now);
         }
@@ -105,7 +105,7 @@ impl Conditions {
     }
 
     /// Ends a reconciliation: conditions unchanged since `before` keep their transition time, and the others get `now`.
-    pub fn settle(&mut self, before: &Conditions, now: Moment) {
+    pub(crate) fn settle(&mut self, before: &Conditions, now: Moment) {
         for condition in &mut self.list {
             let same = before.get(&condition.kind).filter(|before| before.same_state(condition));
             condition.since = same.map_or(now, |before| before.since);
@@ -113,7 +113,7 @@ impl Conditions {
     }
 
     /// Sets a condition to true. `Ready` copies the most relevant condition that is not true, or becomes true.
-    pub fn mark_true(&mut self, kind: &str, now: Moment) {
+    pub(crate) fn mark_true(&mut self, kind: &str, now: Moment) {
         self.set(kind, Truth::True, "", "", now);
         match self.unhappy().cloned() {
             Some(other) => self.set(READY, other.truth, &other.reason, &other.message, now),
@@ -122,7 +122,7 @@ impl Conditions {
     }
 
     /// Sets a condition to unknown, and `Ready` too unless a needed condition is false.
-    pub fn mark_unknown(&mut self, kind: &str, reason: &str, message: &str, now: Moment) {
+    pub(crate) fn mark_unknown(&mut self, kind: &str, reason: &str, message: &str, now: Moment) {
         self.set(kind, Truth::Unknown, reason, message, now);
         let is = |kind: &str, truth| self.get(kind).is_some_and(|condition| condition.truth == truth);
         if self.needed.iter().any(|kind| is(kind, Truth::False)) {
@@ -135,17 +135,11 @@ impl Conditions {
     }
 
     /// Sets a condition to false, and `Ready` too if the condition is needed.
-    pub fn mark_false(&mut self, kind: &str, reason: &str, message: &str, now: Moment) {
+    pub(crate) fn mark_false(&mut self, kind: &str, reason: &str, message: &str, now: Moment) {
         self.set(kind, Truth::False, reason, message, now);
         if self.needed.contains(&kind) {
             self.set(READY, Truth::False, reason, message, now);
         }
-    }
-
-    /// Sets an informational condition, without updating `Ready`.
-    pub fn tell(&mut self, kind: &str, holds: bool, reason: &str, message: &str, now: Moment) {
-        let truth = if holds { Truth::True } else { Truth::False };
-        self.set(kind, truth, reason, message, now);
     }
 
     /// The needed condition that best explains why the object is not ready: false before unknown, then the most
@@ -205,7 +199,7 @@ mod tests {
             conditions.mark_true(kind, second(1));
         }
         assert_eq!(ready(&conditions), (Truth::True, ""));
-        conditions.tell("Aside", false, "Why", "why", second(2));
+        conditions.set("Aside", Truth::False, "Why", "why", second(2));
         assert_eq!(ready(&conditions), (Truth::True, ""));
         assert!(conditions.get("Aside").unwrap().info && !conditions.get(READY).unwrap().info);
     }

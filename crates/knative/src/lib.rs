@@ -8,7 +8,6 @@
 //! | reconciling PodAutoscalers | [`pa`], [`metric`], [`pods`] |
 //! | ServerlessService objects | [`sks`] |
 //! | electing and publishing a bucket's owner | [`lease`], [`bucket`] |
-//! | released, but used by no program | [`hpa`], [`sks::reconcile()`] |
 
 pub mod annotations;
 pub mod bucket;
@@ -19,8 +18,5 @@ pub mod metric;
 pub mod object;
 pub mod pa;
 pub mod pods;
-mod released;
 pub mod sks;
 pub mod text;
-
-pub use released::hpa;

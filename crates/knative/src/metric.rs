@@ -18,7 +18,7 @@ pub struct MetricSpec {
 
 impl MetricSpec {
     /// Builds the spec. With unlimited burst capacity the activator sees every request, so nothing is scraped.
-    pub fn new(windows: &WindowSpec, service: &str, target_burst_capacity: f64) -> MetricSpec {
+    pub(crate) fn new(windows: &WindowSpec, service: &str, target_burst_capacity: f64) -> MetricSpec {
         let scrape_target = if target_burst_capacity == -1.0 { "" } else { service }.to_owned();
         MetricSpec { stable_window: windows.stable, panic_window: windows.panic, scrape_target }
     }
@@ -34,7 +34,7 @@ impl MetricSpec {
     }
 
     /// The whole object, owned by the PodAutoscaler `pa`.
-    pub fn object(&self, pa: &Meta) -> Value {
+    pub(crate) fn object(&self, pa: &Meta) -> Value {
         let child =
             Child { kind: METRIC, name: &pa.name, owner_kind: POD_AUTOSCALER, owner: pa, labels: &[], without: None };
         child.json("spec", self.json())

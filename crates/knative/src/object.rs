@@ -32,7 +32,7 @@ pub struct ObjectRef {
 
 impl ObjectRef {
     /// The reference as a spec field.
-    pub fn json(&self) -> Value {
+    pub(crate) fn json(&self) -> Value {
         json!({ "apiVersion": self.api_version, "kind": self.kind, "name": self.name })
     }
 }
@@ -60,26 +60,25 @@ pub const POD_AUTOSCALER: Kind =
 pub const METRIC: Kind = Kind { api_version: "autoscaling.internal.knative.dev/v1alpha1", name: "Metric" };
 pub const SERVERLESS_SERVICE: Kind =
     Kind { api_version: "networking.internal.knative.dev/v1alpha1", name: "ServerlessService" };
-pub const HORIZONTAL_POD_AUTOSCALER: Kind = Kind { api_version: "autoscaling/v2", name: "HorizontalPodAutoscaler" };
 pub const SERVICE: Kind = Kind { api_version: "v1", name: "Service" };
 pub const ENDPOINTS: Kind = Kind { api_version: "v1", name: "Endpoints" };
 
 /// The metadata of a child object to create.
 #[derive(Clone, Debug)]
-pub struct Child<'a> {
-    pub kind: Kind,
-    pub name: &'a str,
-    pub owner_kind: Kind,
+pub(crate) struct Child<'a> {
+    pub(crate) kind: Kind,
+    pub(crate) name: &'a str,
+    pub(crate) owner_kind: Kind,
     /// The owner, whose labels and annotations the child inherits.
-    pub owner: &'a Meta,
-    pub labels: &'a [(&'a str, &'a str)],
+    pub(crate) owner: &'a Meta,
+    pub(crate) labels: &'a [(&'a str, &'a str)],
     /// An annotation that is not inherited.
-    pub without: Option<&'a str>,
+    pub(crate) without: Option<&'a str>,
 }
 
 impl Child<'_> {
     /// As JSON, with `value` under the key `body`.
-    pub fn json(&self, body: &str, value: Value) -> Value {
+    pub(crate) fn json(&self, body: &str, value: Value) -> Value {
         let mut labels = self.owner.labels.clone();
         labels.extend(self.labels.iter().map(|(key, value)| (key.to_string(), value.to_string())));
         let mut annotations = self.owner.annotations.clone();
@@ -109,7 +108,7 @@ impl Child<'_> {
 }
 
 /// The `conditions` field of a status. Times are truncated to seconds.
-pub fn conditions_json(conditions: &Conditions) -> Value {
+pub(crate) fn conditions_json(conditions: &Conditions) -> Value {
     conditions.iter().map(condition_json).collect()
 }
 

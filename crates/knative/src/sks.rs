@@ -1,20 +1,16 @@
 //! ServerlessServices, which route a revision's traffic through activators or directly to its pods.
 
-pub use crate::released::sks::{
-    Fault, Outcome, Seen, ServicePort, ServiceSpec, TargetPort, Write, ready_addresses, reconcile, subsets_json,
-};
-
 use super::conditions::Conditions;
 use super::object::{Child, Meta, ObjectRef, POD_AUTOSCALER, SERVERLESS_SERVICE, conditions_json};
 use model::moment::Moment;
-use model::world::Path;
+use model::service::Path;
 use serde_json::{Map, Value, json};
 
 /// The conditions that `Ready` depends on.
 pub const NEEDED: &[&str] = &[ENDPOINTS_POPULATED];
 
 /// The condition that the revision has ready pods.
-pub const ENDPOINTS_POPULATED: &str = "EndpointsPopulated";
+pub(crate) const ENDPOINTS_POPULATED: &str = "EndpointsPopulated";
 
 /// The condition that requests go through activators. The scale-to-zero grace period starts at its transition.
 pub const ACTIVATOR_ENDPOINTS_POPULATED: &str = "ActivatorEndpointsPopulated";
@@ -35,7 +31,7 @@ impl Protocol {
     }
 
     /// The name in the API.
-    pub const fn as_str(self) -> &'static str {
+    pub(crate) const fn as_str(self) -> &'static str {
         match self {
             Protocol::Http1 => "http1",
             Protocol::H2c => "h2c",
@@ -50,9 +46,6 @@ impl Protocol {
         }
     }
 }
-
-/// Port of the sidecar, and of the activator, for requests with TLS.
-pub const HTTPS_PORT: u16 = 8112;
 
 /// A path's name in `spec.mode`.
 pub const fn mode(path: Path) -> &'static str {
@@ -85,7 +78,7 @@ impl SksSpec {
     }
 
     /// The whole object, owned by the PodAutoscaler `pa`.
-    pub fn object(&self, pa: &Meta) -> Value {
+    pub(crate) fn object(&self, pa: &Meta) -> Value {
         let child = Child {
             kind: SERVERLESS_SERVICE,
             name: &pa.name,
@@ -151,13 +144,13 @@ pub struct ServerlessService {
 
 impl ServerlessService {
     /// Whether `Ready` is true for the current generation.
-    pub fn is_ready(&self) -> bool {
+    pub(crate) fn is_ready(&self) -> bool {
         let current = self.status.observed_generation == self.meta.generation;
         current && self.status.conditions.holds(super::conditions::READY)
     }
 
     /// The message of the `Ready` condition.
-    pub fn why_not_ready(&self) -> &str {
+    pub(crate) fn why_not_ready(&self) -> &str {
         self.status.conditions.get(super::conditions::READY).map_or("", |ready| &ready.message)
     }
 }

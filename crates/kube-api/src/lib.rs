@@ -9,9 +9,6 @@
 //! | Deployments and StatefulSets, and the trial of their templates | [`workload`] |
 //! | what ingresses, load balancers and meshes need | [`vendors`] |
 //! | the command's own calls | [`forward`], [`wake`] |
-//!
-//! This crate is no API, and may change in any release. `kubernetes` has the released paths.
-#![doc(hidden)]
 
 pub mod annotations;
 pub mod cache;

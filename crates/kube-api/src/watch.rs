@@ -22,7 +22,7 @@ pub const RETRY: Duration = Duration::from_secs(2);
 const DISCOVER: Duration = Duration::from_secs(5);
 /// The API server ends a watch after this many seconds, so silence for much
 /// longer means a dead connection.
-pub const WATCH_SECONDS: u32 = 60;
+pub(crate) const WATCH_SECONDS: u32 = 60;
 /// Objects per page of a list, which sets the peak of memory.
 const PAGE: u32 = 200;
 

@@ -6,9 +6,6 @@
 //! | replicas and status in Knative's Deployment | [`mod@knative`] |
 //! | leader election | `lease` |
 //! | paging out the pods of one node | [`doze_agent`] |
-//!
-//! This crate is no API, and may change in any release. `kubernetes` has the released paths.
-#![doc(hidden)]
 
 pub mod controller;
 pub mod doze_agent;

@@ -13,7 +13,7 @@ use crate::{Problem, Reason};
 use kube_api::name::Name;
 use kube_api::resource;
 use kube_api::resource::spec::PortRef;
-use model::world::Protocol;
+use model::service::Protocol;
 use routes::Target;
 use routes::config::Upstream;
 use std::net::SocketAddr;

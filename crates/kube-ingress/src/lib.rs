@@ -14,9 +14,6 @@
 //!
 //! `kube_watch::routing` hands the result to the activator. Another kind of route needs a cache in `sources`
 //! and a function that returns a `Translation`.
-//!
-//! This crate is internal, and may change in any release. The crate `kubernetes` has the released API.
-#![doc(hidden)]
 
 pub mod annotations;
 pub mod backend;
@@ -127,7 +124,7 @@ struct TlsHost {
 
 /// A route on one listener, for one host.
 #[derive(Debug, PartialEq)]
-pub struct Placement {
+pub(crate) struct Placement {
     listener: ListenerId,
     host: Host,
     route: Arc<Route>,

@@ -9,7 +9,7 @@ use kube_api::resource::Labels;
 
 #[derive(Debug, PartialEq)]
 pub struct BudgetInfo {
-    pub name: Name,
+    pub(crate) name: Name,
     /// `None` selects no pod.
     selector: Option<Selector>,
     /// A budget with `maxUnavailable` allows an eviction at any scale, or at none.
@@ -32,7 +32,7 @@ impl Entry for BudgetInfo {
 }
 
 impl BudgetInfo {
-    pub fn selects(&self, labels: &Labels) -> bool {
+    pub(crate) fn selects(&self, labels: &Labels) -> bool {
         self.selector.as_ref().is_some_and(|selector| selector.matches(labels))
     }
 

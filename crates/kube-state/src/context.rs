@@ -1,9 +1,9 @@
 //! What the controller's tasks share.
 
 use crate::caches::Caches;
+use crate::config::Config;
 use crate::network::Ledger;
 use crate::objects::ServiceInfo;
-use crate::options::Options;
 use crate::progress::{Latest, Progress};
 use crate::queue::{Due, Queue};
 use k8s_openapi::jiff::Timestamp;
@@ -21,7 +21,6 @@ use kube_watch::cluster::pod::PodInfo;
 use kube_watch::cluster::scaled::Scaled;
 use kube_watch::signals;
 use kube_watch::startup::Startup;
-use model::compat::Compat;
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use std::collections::{HashMap, HashSet};
@@ -34,7 +33,9 @@ use tokio::sync::Notify;
 pub struct Context {
     pub cluster: Arc<Cluster>,
     pub caches: Caches,
-    pub setup: Setup,
+    pub config: Config,
+    /// Identifies the installation's settings for sidecars.
+    injector_hash: String,
     pub queue: Queue,
     pub leadership: Leadership,
     pub findings: Findings,
@@ -42,14 +43,6 @@ pub struct Context {
     /// Bindings that were made but may not be in the cache yet.
     pub claims: Mutex<HashMap<Key, (Name, Instant)>>,
     pub events: Recorder,
-}
-
-/// What is fixed at the start.
-pub struct Setup {
-    pub options: Options,
-    pub compat: Compat,
-    /// Identifies the installation's settings for sidecars.
-    pub injector_hash: String,
 }
 
 #[derive(Default)]
@@ -70,7 +63,7 @@ pub struct Findings {
     pub unreachable: Mutex<HashSet<Name>>,
     /// The services for which an activator has lately received a TLS handshake.
     pub handshakes: Mutex<HashSet<Name>>,
-    pub signals: Arc<signals::Sources>,
+    pub(crate) signals: Arc<signals::Sources>,
 }
 
 /// The activators that slices are written with.
@@ -82,10 +75,11 @@ pub struct Listed {
 }
 
 impl Context {
-    pub fn new(cluster: Arc<Cluster>, setup: Setup, signals: Arc<signals::Sources>, reporter: Reporter) -> Context {
+    pub fn new(cluster: Arc<Cluster>, config: Config, signals: Arc<signals::Sources>, reporter: Reporter) -> Context {
         Context {
             caches: Caches::default(),
-            setup,
+            injector_hash: hash(&(format!("{:?}", config.injector), &config.pull_secrets, &config.security_context)),
+            config,
             queue: Queue { passes: cluster.subscribe(), scheduled: Default::default(), orphans: Notify::new() },
             leadership: Leadership::default(),
             findings: Findings {
@@ -156,7 +150,7 @@ impl Context {
     /// Changes with whatever may make injection succeed where it has failed.
     pub fn injection_hash(&self, scaled: &Scaled) -> String {
         let workload = self.caches.workload(&scaled.name, &scaled.spec.scale_target_ref);
-        hash(&(&self.setup.injector_hash, scaled.generation, workload.as_ref().map(|workload| &workload.template)))
+        hash(&(&self.injector_hash, scaled.generation, workload.as_ref().map(|workload| &workload.template)))
     }
 
     pub fn api<K: Namespaced>(&self, beside: &Name) -> Api<K> {

@@ -7,15 +7,13 @@
 //! | whether a spec is accepted, and what it is bound to | [`bind`] |
 //! | what one pass knows, and its warnings | [`read`], [`checks`] |
 //! | all of that for files that are not applied yet | [`dry_run`] |
-//!
-//! This crate is no API, and may change in any release.
-#![doc(hidden)]
 
 pub mod bind;
 pub mod budgets;
 pub mod caches;
 pub mod checks;
 mod claims;
+pub mod config;
 pub mod context;
 pub mod dry_run;
 pub mod election;
@@ -24,7 +22,6 @@ pub mod members;
 pub mod network;
 pub mod objects;
 pub mod one_copy;
-pub mod options;
 mod other_ports;
 pub mod ports;
 pub mod progress;

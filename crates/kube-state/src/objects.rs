@@ -38,7 +38,7 @@ pub struct ServiceInfo {
     /// The selector that the user intends: the live one, the saved one, or the saved one with a live patch.
     pub meant_selector: Option<Labels>,
     pub(crate) is_of_argo_rollouts: bool,
-    pub annotations: Labels,
+    pub(crate) annotations: Labels,
     /// An annotation that asks for guards, which only routes can have.
     pub(crate) misplaced_guards: Option<Box<str>>,
 }
@@ -165,7 +165,7 @@ pub struct SliceInfo {
     pub name: Name,
     pub service: Key,
     pub manager: Manager,
-    pub has_ready: bool,
+    pub(crate) has_ready: bool,
     /// The number of the slice's first port.
     pub port: Option<u16>,
     /// For a slice of ours, whether each pod is ready (true) or terminating (false), by its [`listed_key`]. Pods that
@@ -238,8 +238,8 @@ pub fn fingerprint(slice: &EndpointSlice) -> Key {
 
 #[derive(Debug, PartialEq)]
 pub struct HpaInfo {
-    pub name: Name,
-    pub target: Key,
+    pub(crate) name: Name,
+    pub(crate) target: Key,
 }
 
 impl Entry for HpaInfo {
@@ -257,7 +257,7 @@ impl Entry for HpaInfo {
 
 #[derive(PartialEq)]
 pub struct NodeInfo {
-    pub name: Name,
+    pub(crate) name: Name,
     /// The node's kubelet has stopped reporting.
     pub(crate) is_unreachable: bool,
     /// In bytes.
@@ -288,7 +288,7 @@ pub(crate) fn unreachable_key() -> Key {
 
 #[derive(Debug, PartialEq)]
 pub struct EndpointsInfo {
-    pub name: Name,
+    pub(crate) name: Name,
     pub hash: Option<String>,
 }
 
@@ -303,8 +303,8 @@ impl Entry for EndpointsInfo {
 }
 
 #[derive(PartialEq)]
-pub struct IngressClassInfo {
-    pub controller: Option<String>,
+pub(crate) struct IngressClassInfo {
+    pub(crate) controller: Option<String>,
 }
 
 impl Entry for IngressClassInfo {

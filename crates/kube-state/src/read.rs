@@ -26,7 +26,7 @@ pub fn inputs<'a>(context: &Context, object: &'a ScaledService, scaled: &'a Scal
         activators: ListedActivators::new(&context.activators(), scaled),
         network: Network {
             access: network::access(context, scaled, &pods.all),
-            copies_policies: denied.map_or(Ok(context.setup.options.callers.is_some()), Err),
+            copies_policies: denied.map_or(Ok(context.config.callers.is_some()), Err),
             gets_handshakes: context.findings.handshakes.lock().contains(&scaled.name),
         },
         startup: context.startup(scaled, &pods.all),
@@ -66,7 +66,7 @@ fn workload(context: &Context, scaled: &Scaled) -> Workload {
         has_hpa: context.caches.has_hpa(scaled),
         has_successor: rivals.iter().any(|other| other.name != scaled.name && !other.deleting),
         injection_hash: context.injection_hash(scaled),
-        sets_deletion_cost: !context.setup.options.omits_deletion_cost,
+        sets_deletion_cost: !context.config.omits_deletion_cost,
     }
 }
 

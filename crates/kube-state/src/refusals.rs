@@ -28,7 +28,7 @@ pub fn check(context: &Context, scaled: &Scaled) -> Result<Ports, Vec<Invalid>> 
         return Err(vec![Invalid::new(Reason::Uninstalling, "spec", problem)]);
     }
     let mut causes = scaled.settings.invalid.clone();
-    if context.setup.compat == Compat::Strict && scaled.settings.signals != Ok(None) {
+    if context.config.compat == Compat::Strict && scaled.settings.signals != Ok(None) {
         let problem = "triggers, CPU and memory need an autoscaler without ZEROSCALE_COMPAT=strict";
         causes.push(Invalid::new(Reason::InvalidSpec, "spec", problem));
     }
@@ -100,7 +100,7 @@ fn has_same_target(context: &Context, scaled: &Scaled, one: &ScaledPort, other: 
 fn check_needs(context: &Context, scaled: &Scaled) -> Vec<Invalid> {
     let links = context.cluster.links(&scaled.name);
     let mut causes = links.invalid.clone();
-    if context.setup.compat == Compat::Strict && !scaled.spec.needs.is_empty() {
+    if context.config.compat == Compat::Strict && !scaled.spec.needs.is_empty() {
         let problem = "requires an autoscaler without ZEROSCALE_COMPAT=strict";
         causes.push(Invalid::new(Reason::InvalidSpec, "spec.needs", problem));
     }

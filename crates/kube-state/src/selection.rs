@@ -26,7 +26,7 @@ pub enum Selection {
 
 impl Selection {
     /// `labels` are those that every new pod has.
-    pub fn of(selector: &Labels, labels: &Labels, pods: &[Arc<PodInfo>]) -> Selection {
+    pub(crate) fn of(selector: &Labels, labels: &Labels, pods: &[Arc<PodInfo>]) -> Selection {
         let further: Vec<_> = selector.iter().filter(|(key, value)| labels.get(*key) != Some(value)).collect();
         let ordinal = |value: &str| value.rsplit('-').next()?.parse::<u32>().ok();
         match further[..] {

@@ -13,7 +13,7 @@ pub fn risks_claims(inputs: &Inputs<'_>) -> bool {
     }
 }
 
-pub fn warnings(inputs: &Inputs<'_>) -> Vec<(Reason, String)> {
+pub(crate) fn warnings(inputs: &Inputs<'_>) -> Vec<(Reason, String)> {
     let scaled = inputs.scaled;
     let Some((binding, info)) = scaled.status.binding.as_ref().zip(inputs.workload.info.as_ref()) else {
         return Vec::new();

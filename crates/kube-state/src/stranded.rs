@@ -13,7 +13,7 @@ const HEARD_WITHIN: Duration = Duration::from_secs(5);
 /// Above this share of unreachable nodes, the control plane is more likely at fault. It is Kubernetes' own threshold.
 const UNREACHABLE_SHARE_MAX: f64 = 0.55;
 
-pub fn among(context: &Context, pods: &[Arc<PodInfo>]) -> Vec<Stranded> {
+pub(crate) fn among(context: &Context, pods: &[Arc<PodInfo>]) -> Vec<Stranded> {
     let unready = pods.iter().filter(|pod| !pod.ready);
     unready.filter_map(|pod| Some(Stranded { cause: cause(context, pod)?, pod: pod.clone() })).collect()
 }

@@ -10,9 +10,6 @@
 //! | readiness announced by sidecars | [`announce`] |
 //! | triggers and resource usage | [`signals`] |
 //! | running in Knative's Deployments | [`mod@knative`] |
-//!
-//! This crate is no API, and may change in any release. `kubernetes` has the released paths.
-#![doc(hidden)]
 
 pub mod announce;
 pub mod auth;

@@ -6,7 +6,7 @@ use crate::cluster::scaled::Scaled;
 use crate::view;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube_api::name::Name;
-use model::world::StartFailureKind;
+use model::service::StartFailureKind;
 use policy::scaling::needs::start::{self, Progress};
 use std::cell::RefCell;
 use std::collections::{HashMap, HashSet};

@@ -12,8 +12,9 @@ use kube_api::resource::status::{RequestPath, Route};
 use model::doze::Doze;
 use model::duration;
 use model::moment::Moment;
-use model::service::{AdditionalPort, Dependency, OwnPort, Pod, PodState, ServiceView};
-use model::world::{Network, Path, StartFailure, StartFailureKind};
+use model::service::{
+    AdditionalPort, Dependency, Network, OwnPort, Path, Pod, PodState, ServiceView, StartFailure, StartFailureKind,
+};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;

@@ -17,14 +17,12 @@ const UNITS: [(&str, u64); 9] = [
     ("d", 86_400_000_000_000),
 ];
 /// The units that Go accepts, which are all but days.
-#[doc(hidden)]
 pub const GO_UNITS: &[(&str, u64)] = UNITS.split_at(8).0;
 
 /// The longest duration that is accepted: 100 years, far from any overflow.
 const LONGEST: Duration = Duration::from_secs(36_525 * 86_400);
 
 /// What is wrong with a duration.
-#[doc(hidden)]
 pub enum ParseError<'a> {
     /// A part has no number.
     Invalid,
@@ -55,7 +53,6 @@ pub fn parse(text: &str) -> Result<Duration, String> {
 ///
 /// # Errors
 /// A message that quotes the invalid text.
-#[doc(hidden)]
 pub fn parse_lenient(text: &str) -> Result<Duration, String> {
     let error = match parse(text) {
         Ok(span) => return Ok(span),
@@ -102,7 +99,6 @@ fn abbreviate_unit(unit: &str) -> Option<&'static str> {
 ///
 /// # Errors
 /// The error of the first part that is wrong.
-#[doc(hidden)]
 pub fn nanos<'a>(text: &'a str, units: &[(&str, u64)]) -> Result<u64, ParseError<'a>> {
     /// The magnitude of Go's most negative duration.
     const NANOS_MAX: u64 = i64::MIN.unsigned_abs();

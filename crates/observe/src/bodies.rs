@@ -2,10 +2,10 @@
 
 use super::request::{End, Outcome, RequestTelemetry};
 use http::{HeaderMap, Response};
+use http_body::Body as _;
 use http_proxy::body::Body;
 use http_proxy::body::meter::{Ended, Meter};
 use http_proxy::message::grpc_status;
-use hyper::body::Body as _;
 use model::moment::Moment;
 use runtime::clock;
 use std::sync::Arc;

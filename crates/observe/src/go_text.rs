@@ -5,7 +5,7 @@ use std::fmt::Write;
 
 /// A float as `%v`, and `strconv` with `'g', -1`, write it: the shortest
 /// digits that read back, with an exponent below 1e-4 and from 1e+06 on.
-pub fn float(out: &mut String, value: f64) {
+pub(crate) fn float(out: &mut String, value: f64) {
     if value.is_nan() {
         out.push_str("NaN");
         return;

@@ -34,16 +34,16 @@ impl Identity {
 /// What the process's environment adds to an [`Identity`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Resource {
-    pub service_name: Option<String>,
+    pub(crate) service_name: Option<String>,
     /// `POD_NAME`, else `HOSTNAME`.
-    pub pod_name: Option<String>,
+    pub(crate) pod_name: Option<String>,
     /// `OTEL_RESOURCE_ATTRIBUTES`; they win over ours, but not over `service_name`.
-    pub attributes: Vec<(String, String)>,
+    pub(crate) attributes: Vec<(String, String)>,
 }
 
 impl Resource {
     /// The resource's attributes by their dotted names, sorted.
-    pub fn resolve(&self, component: Component, who: &Identity, compat: Compat) -> Vec<(String, String)> {
+    pub(crate) fn resolve(&self, component: Component, who: &Identity, compat: Compat) -> Vec<(String, String)> {
         let pod = match (&self.pod_name, compat) {
             (Some(pod), _) => pod.as_str(),
             // Neither variable is set by the controller, so Knative

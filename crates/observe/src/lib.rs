@@ -17,17 +17,16 @@
 //! starts (`stages`). Refused requests finish with `answers`, and appear only in `http.server.*`.
 //! Dropping a [`RequestTelemetry`] records a client disconnect.
 
+mod arrival;
 mod bodies;
 pub mod component;
 pub mod config;
-pub mod facts;
 pub mod go_text;
 pub mod go_time;
 pub mod identity;
 pub mod metrics;
 pub mod observer;
 mod otlp;
-mod released;
 pub mod request;
 pub mod request_log;
 mod sending;
@@ -36,19 +35,10 @@ pub mod trace;
 #[cfg(test)]
 mod tests;
 
+pub use arrival::Arrival;
 pub use component::Component;
 pub use config::Config;
-pub use facts::RequestFacts;
 pub use identity::Identity;
 pub use observer::{Observer, Setup, Unmet};
-pub use request::{End, Outcome, RequestTelemetry};
+pub use request::{End, RequestTelemetry};
 pub use sending::Sending;
-
-#[doc(hidden)]
-pub use watch::Watch;
-
-/// The names in release 0.1.
-#[doc(hidden)]
-pub mod watch {
-    pub use crate::request::{RequestTelemetry as Watch, *};
-}

@@ -1,8 +1,8 @@
 //! The entry point to telemetry, for the request path and `main`.
 
+use super::arrival::Arrival;
 use super::component::Component;
 use super::config::{Config, Metrics as MetricsConfig, Tracing};
-use super::facts::{Arrival, RequestFacts};
 use super::identity::Identity;
 use super::metrics::{Dropped, Metrics, More, Setup as MetricsSetup};
 use super::otlp::{Exporter, Signal};
@@ -11,7 +11,6 @@ use super::request_log::{RequestLog, Template};
 use super::trace::{self, RequestTrace, Sampler, SpanQueue};
 use model::compat::Compat;
 use model::moment::Moment;
-use runtime::clock;
 use runtime::telemetry::log_writer::{self, LogWriter};
 use std::future::Future;
 use std::sync::Arc;
@@ -36,9 +35,9 @@ pub struct Setup {
 #[derive(Debug, Default)]
 pub struct Unmet {
     /// Errors that disable the request log.
-    pub errors: Vec<String>,
+    pub(crate) errors: Vec<String>,
     /// Settings without effect.
-    pub notices: Vec<String>,
+    pub(crate) notices: Vec<String>,
 }
 
 /// Metrics, traces and the request log of one component. Clones share them.
@@ -169,29 +168,14 @@ impl Observer {
         Observer { inner: inner.map(Arc::new) }
     }
 
-    /// True when nothing is observed.
-    pub fn is_off(&self) -> bool {
-        self.inner.is_none()
-    }
-
     /// True if an export task is needed.
     pub(crate) fn sends(&self) -> bool {
         self.inner.as_ref().is_some_and(|inner| inner.metrics_export.is_some() || inner.tracer.is_some())
     }
 
     /// Starts a request's telemetry. Call it before the head is rewritten or the request refused.
-    pub fn begin(&self, facts: &RequestFacts<'_>) -> RequestTelemetry {
-        self.begin_with_facts(facts, clock::now())
-    }
-
-    pub(crate) fn begin_with_facts(&self, facts: &RequestFacts<'_>, at: Moment) -> RequestTelemetry {
-        let mut telemetry = facts.convert(|arrival| self.arrive(arrival, at));
-        telemetry.keep_host(facts.host());
-        telemetry
-    }
-
-    /// [`Observer::begin`] for the proxies. An activator labels the host later, with [`RequestTelemetry::asks_for`].
-    #[doc(hidden)]
+    ///
+    /// An activator labels the host later, with [`RequestTelemetry::asks_for`].
     pub fn arrive(&self, arrival: &Arrival<'_>, at: Moment) -> RequestTelemetry {
         let Some(inner) = &self.inner else { return RequestTelemetry::off() };
         let is_probe = arrival.is_any_probe(inner.compat);
@@ -205,11 +189,6 @@ impl Observer {
             return RequestTelemetry::off();
         }
         RequestTelemetry::new(inner.clone(), labels, at, trace, logged)
-    }
-
-    /// True if tracing or the request log is on.
-    pub fn wants_heads(&self) -> bool {
-        self.inner.as_ref().is_some_and(|inner| inner.tracer.is_some() || inner.log.is_some())
     }
 
     /// Registers a reader of the number of running and queued requests.
@@ -231,12 +210,12 @@ impl Observer {
         self.inner.as_ref()?.metrics.clone()
     }
 
-    pub fn dropped(&self) -> Option<Arc<Dropped>> {
+    pub(crate) fn dropped(&self) -> Option<Arc<Dropped>> {
         self.inner.as_ref().map(|inner| inner.dropped.clone())
     }
 
     /// Exports until `stop` is ready, then flushes for up to `timeout`.
-    pub async fn run(&self, stop: impl Future<Output = ()>, timeout: Duration) {
+    pub(crate) async fn run(&self, stop: impl Future<Output = ()>, timeout: Duration) {
         let Some(inner) = &self.inner else { return stop.await };
         tokio::select! {
             () = stop => {}
@@ -248,7 +227,7 @@ impl Observer {
     }
 
     /// Blocks for up to `timeout` until standard output is flushed. Call it just before exit.
-    pub fn close(&self, timeout: Duration) {
+    pub(crate) fn close(&self, timeout: Duration) {
         if let Some(stdout) = self.inner.as_ref().and_then(|inner| inner.stdout.as_ref()) {
             stdout.wait_until_written(Instant::now() + timeout);
         }

@@ -6,7 +6,6 @@ use super::metrics::{Labels, Registry, Series, Status};
 use super::observer::Inner;
 use super::request_log::Captured;
 use super::trace::{Ended, RequestTrace};
-use http::{HeaderName, HeaderValue};
 use http_proxy::message::fields::Fields;
 use model::compat::Compat;
 use model::moment::Moment;
@@ -78,28 +77,18 @@ pub enum End {
 
 /// A request's end, and what was sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Outcome {
+pub(crate) struct Outcome {
     /// The status that was sent (or would have been).
-    pub status: u16,
-    pub end: End,
+    pub(crate) status: u16,
+    pub(crate) end: End,
     /// Bytes of the response's body that were written.
-    pub response_bytes: u64,
+    pub(crate) response_bytes: u64,
 }
 
 impl RequestTelemetry {
     /// Records nothing.
     pub fn off() -> RequestTelemetry {
         RequestTelemetry { live: None }
-    }
-
-    /// Keeps the requested host at an activator, which labels it once the revision is known.
-    pub(super) fn keep_host(&mut self, host: &str) {
-        if let Some(live) = &mut self.live
-            && live.labels.is_some()
-            && live.inner.component == Component::Activator
-        {
-            live.destination.get_or_insert_default().host = Some(host.into());
-        }
     }
 
     #[inline]
@@ -185,13 +174,7 @@ impl RequestTelemetry {
         }
     }
 
-    /// Makes headers that the proxy added visible to the log template.
-    pub fn marked<'a>(&mut self, headers: impl Iterator<Item = (&'a HeaderName, &'a HeaderValue)>) {
-        headers.for_each(|(name, value)| self.note_header(name.as_str(), value.as_bytes()));
-    }
-
     /// [`RequestTelemetry::marked`] for one header.
-    #[doc(hidden)]
     #[inline]
     pub fn note_header(&mut self, name: &str, value: &[u8]) {
         if let Some(Live { logged: Some(captured), inner, .. }) = self.live.as_deref_mut()
@@ -202,7 +185,6 @@ impl RequestTelemetry {
     }
 
     /// Starts an attempt at a pod, and sets `traceparent` if tracing is on.
-    #[doc(hidden)]
     pub fn begin_attempt(&mut self, fields: &mut Fields, name: &Arc<str>, address: SocketAddr, now: Moment) {
         let Some(live) = &mut self.live else { return };
         let strict = live.inner.compat == Compat::Strict;
@@ -262,7 +244,6 @@ impl RequestTelemetry {
 
     /// Starts the call to the app, and sets `traceparent` if tracing is on. A retry changes
     /// nothing.
-    #[doc(hidden)]
     #[inline]
     pub fn begin_app_call(&mut self, fields: &mut Fields, at: Moment) {
         let Some(live) = &mut self.live else { return };
@@ -277,31 +258,8 @@ impl RequestTelemetry {
         }
     }
 
-    /// Cancels an attempt that sent nothing.
-    pub fn not_at_pod(&mut self) {
-        if let Some(live) = &mut self.live {
-            live.called = None;
-        }
-    }
-
-    /// Starts a call for metrics only.
-    pub fn begin_fast_attempt(&mut self, at: Moment, body_bytes: usize) {
-        self.note_arrived(body_bytes);
-        if let Some(live) = &mut self.live {
-            live.called = Some(at);
-        }
-    }
-
-    /// Records a response head in place of any earlier one.
-    pub fn answered_fast(&mut self, status: u16, at: Moment) {
-        if let Some(live) = &mut self.live {
-            live.response_head = None;
-        }
-        self.answered_at(status, at);
-    }
-
     /// Records the response head.
-    pub fn answered(&mut self, status: u16) {
+    pub(crate) fn answered(&mut self, status: u16) {
         self.answered_at(status, clock::now());
     }
 
@@ -315,7 +273,6 @@ impl RequestTelemetry {
     }
 
     /// Records `grpc-status` from the response's headers or trailers. Knative has no such label.
-    #[doc(hidden)]
     #[inline]
     pub fn note_grpc_status(&mut self, code: Option<u8>) {
         if let Some(live) = self.live.as_mut().filter(|live| code.is_some() && live.inner.compat == Compat::Better) {
@@ -324,14 +281,14 @@ impl RequestTelemetry {
     }
 
     /// Records the finished request.
-    pub fn finish(self, outcome: Outcome) {
+    pub(crate) fn finish(self, outcome: Outcome) {
         if !self.is_off() {
             self.finish_at(outcome, clock::now());
         }
     }
 
     /// [`RequestTelemetry::finish`] without reading the clock.
-    pub fn finish_at(mut self, outcome: Outcome, at: Moment) {
+    pub(crate) fn finish_at(mut self, outcome: Outcome, at: Moment) {
         if let Some(mut live) = self.live.take() {
             live.finish(&outcome, at);
         }

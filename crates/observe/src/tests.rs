@@ -1,14 +1,12 @@
 //! Tests of a request's complete telemetry.
 
 use super::request::{End, Outcome, RequestTelemetry};
-use super::{Component, Config, Identity, Observer, RequestFacts, Setup, Unmet, metrics};
-use http::{Method, Request, request};
+use super::{Arrival, Component, Config, Identity, Observer, Setup, Unmet, metrics};
+use http::{Method, Request};
 use http_proxy::message::fields::Fields;
 use http_proxy::message::name::Name;
 use http_proxy::message::request::RequestHead;
 use model::compat::Compat;
-
-mod released;
 
 const PARENT: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
 
@@ -27,14 +25,22 @@ fn counting(compat: Compat) -> Observer {
     start(r#"{"requestMetrics":{"protocol":"prometheus"}}"#, compat).0
 }
 
-fn parts(lines: &[(&str, &str)]) -> request::Parts {
-    let request = lines.iter().fold(Request::get("/x"), |request, (name, value)| request.header(*name, *value));
-    request.body(()).unwrap().into_parts().0
+/// The head of a GET.
+pub(crate) fn head(target: &str, lines: &[(&str, &str)]) -> RequestHead {
+    let request =
+        lines.iter().fold(Request::get("/"), |request, (name, value)| request.header(*name, value.as_bytes()));
+    let mut head = RequestHead::from(&request.body(()).unwrap().into_parts().0);
+    head.set_target(target);
+    head
 }
 
-fn begin(observer: &Observer, parts: &request::Parts) -> RequestTelemetry {
-    let peer = "127.0.0.1:1".parse().unwrap();
-    observer.begin(&RequestFacts { parts, target: None, peer, by_agent: true, tls: false, body_length: Some(0) })
+/// A request without a body, from a trusted peer.
+pub(crate) fn arrival(head: &RequestHead) -> Arrival<'_> {
+    Arrival { head, peer: "127.0.0.1:1".parse().unwrap(), by_agent: true, tls: false, body_length: Some(0) }
+}
+
+fn begin(observer: &Observer, head: &RequestHead) -> RequestTelemetry {
+    observer.arrive(&arrival(head), runtime::clock::now())
 }
 
 fn outcome(status: u16, end: End) -> Outcome {
@@ -55,7 +61,7 @@ fn statuses(observer: &Observer) -> (Vec<String>, Vec<String>) {
 
 fn seen(compat: Compat, end: Option<Outcome>) -> (String, String) {
     let observer = counting(compat);
-    let mut telemetry = begin(&observer, &parts(&[]));
+    let mut telemetry = begin(&observer, &head("/x", &[]));
     telemetry.begin_app_call(&mut Fields::default(), runtime::clock::now());
     match end {
         Some(outcome) => telemetry.finish(outcome),
@@ -83,7 +89,7 @@ fn a_request_that_timed_out_is_a_504_and_in_strict_mode_a_200_at_the_app() {
 #[test]
 fn a_refused_request_is_in_the_servers_counts_alone() {
     let observer = counting(Compat::Better);
-    let mut telemetry = begin(&observer, &parts(&[]));
+    let mut telemetry = begin(&observer, &head("/x", &[]));
     telemetry.queued();
     telemetry.finish(outcome(503, End::Whole));
     assert_eq!(statuses(&observer), (vec!["503".to_owned()], Vec::new()));
@@ -91,18 +97,17 @@ fn a_refused_request_is_in_the_servers_counts_alone() {
 
 #[test]
 fn probes_and_disabled_observers_record_nothing() {
-    let probe = parts(&[("user-agent", "kube-probe/1"), ("k-network-probe", "queue")]);
+    let probe = head("/x", &[("user-agent", "kube-probe/1"), ("k-network-probe", "queue")]);
     assert!(begin(&counting(Compat::Better), &probe).is_off());
-    assert!(begin(&start("", Compat::Better).0, &parts(&[])).is_off());
+    assert!(begin(&start("", Compat::Better).0, &head("/x", &[])).is_off());
     assert!(start("", Compat::Better).0.metrics().is_none());
 }
 
 #[test]
 fn trace_headers_pass_untouched_when_traces_are_off() {
     let observer = counting(Compat::Better);
-    let parts = parts(&[("traceparent", PARENT)]);
-    let mut telemetry = begin(&observer, &parts);
-    let mut head = RequestHead::from(&parts);
+    let mut head = head("/x", &[("traceparent", PARENT)]);
+    let mut telemetry = begin(&observer, &head);
     telemetry.begin_app_call(&mut head, runtime::clock::now());
     assert_eq!(head.get(Name::Traceparent), Some(PARENT.as_bytes()));
     telemetry.finish(outcome(200, End::Whole));
@@ -111,9 +116,8 @@ fn trace_headers_pass_untouched_when_traces_are_off() {
 /// The `traceparent` that the app sees.
 fn passed_on(rate: &str, parent: &[(&str, &str)]) -> String {
     let text = format!(r#"{{"tracing":{{"protocol":"http/protobuf","samplingRate":{rate}}}}}"#);
-    let parts = parts(parent);
-    let mut telemetry = begin(&start(&text, Compat::Better).0, &parts);
-    let mut head = RequestHead::from(&parts);
+    let mut head = head("/x", parent);
+    let mut telemetry = begin(&start(&text, Compat::Better).0, &head);
     telemetry.begin_app_call(&mut head, runtime::clock::now());
     telemetry.finish(outcome(200, End::Whole));
     String::from_utf8(head.get(Name::Traceparent).unwrap().to_vec()).unwrap()
@@ -135,7 +139,7 @@ fn the_app_gets_the_trace_with_a_span_of_ours() {
 fn an_unsupported_template_is_reported_and_the_log_stays_off() {
     let text = r#"{"enableRequestLog":true,"requestLogTemplate":"{{.Request.TLS}}"}"#;
     let (observer, Unmet { errors, notices }) = start(text, Compat::Better);
-    assert!(begin(&observer, &parts(&[])).is_off());
+    assert!(begin(&observer, &head("/x", &[])).is_off());
     assert_eq!((errors.len(), notices.len()), (1, 0));
     assert!(errors[0].contains(".Request.TLS") && errors[0].contains("Request logs will be unavailable"));
 }

@@ -4,7 +4,7 @@ use crate::Host;
 use crate::rule::Route;
 use crate::service::ServiceRules;
 use model::revision::RevisionId;
-use model::world::Protocol;
+use model::service::Protocol;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;

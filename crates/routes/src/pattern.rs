@@ -33,7 +33,6 @@ pub struct Pattern {
 }
 
 /// Bounds the memory of one object's patterns.
-#[doc(hidden)]
 #[derive(Default)]
 pub struct PatternBudget {
     used: usize,
@@ -114,7 +113,7 @@ impl Pattern {
     }
 
     /// As it was written.
-    pub fn text(&self) -> &str {
+    pub(crate) fn text(&self) -> &str {
         &self.text
     }
 

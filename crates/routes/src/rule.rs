@@ -7,7 +7,7 @@ use crate::template::Template;
 use http::uri::{Authority, PathAndQuery, Scheme};
 use http::{HeaderName, HeaderValue, Method, StatusCode};
 use model::revision::RevisionId;
-use model::world::Protocol;
+use model::service::Protocol;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -331,7 +331,7 @@ impl Rule {
 
 impl HeaderChanges {
     /// The headers that it touches.
-    pub fn names(&self) -> impl Iterator<Item = &HeaderName> {
+    pub(crate) fn names(&self) -> impl Iterator<Item = &HeaderName> {
         self.remove.iter().chain(self.set.iter().chain(&self.add).map(|(name, _)| name))
     }
 

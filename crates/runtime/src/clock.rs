@@ -71,7 +71,7 @@ pub fn from_wall(wall: Moment) -> Moment {
 
 /// How far the system clock is ahead of [`now`]. The value changes only when the
 /// clock steps, so converting two moments preserves the time between them.
-pub fn wall_offset_nanos() -> i64 {
+pub(crate) fn wall_offset_nanos() -> i64 {
     static OFFSET: AtomicI64 = AtomicI64::new(0);
     let anchor = anchor();
     let steady = || anchor.wall + anchor.monotonic.elapsed();

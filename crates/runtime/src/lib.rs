@@ -1,7 +1,4 @@
 //! What every program stands on, apart from HTTP: time, shutdown, settings, sockets, TLS, logging and cgroups.
-//!
-//! This crate is no API, and may change in any release. `plumbing` has the released paths.
-#![doc(hidden)]
 
 pub mod alarm;
 pub mod cgroup;
@@ -13,7 +10,6 @@ pub mod host_limit;
 pub mod net;
 pub mod platform;
 pub mod quota;
-pub mod released;
 pub mod shutdown;
 pub mod signals;
 pub mod telemetry;

@@ -7,7 +7,7 @@ use tokio::task::JoinHandle;
 
 #[derive(Debug)]
 pub struct Platform {
-    pub world: watch::Receiver<Arc<Snapshot>>,
+    pub snapshots: watch::Receiver<Arc<Snapshot>>,
     /// An order for an unknown revision is logged and dropped.
     pub orders: mpsc::Sender<Order>,
     /// Resolves once the platform has shut down.

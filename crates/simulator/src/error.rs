@@ -2,7 +2,6 @@
 
 /// A message that starts with the flag, or with the file and line, that is at fault.
 #[derive(Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum InputError {
     Flag(String),
     File(String),

@@ -5,18 +5,16 @@
 //! always gives the same output.
 
 mod error;
-#[doc(hidden)]
-pub mod internal;
 pub mod load;
 pub mod model;
 mod plan;
 mod random;
-mod released;
 mod report;
 pub mod scenario;
 mod text;
 
+pub use error::InputError;
 pub use model::Simulation;
 pub use plan::{Input, Plan};
-pub use released::Scenario;
 pub use report::Report;
+pub use scenario::Scenario;

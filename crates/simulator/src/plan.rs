@@ -5,7 +5,7 @@ use crate::load::{Profile, Trace, Unit};
 use crate::model::{STEPS, Simulation};
 use crate::report::Report;
 use crate::scenario::document::{self, Document, Origin};
-use crate::scenario::{Setup, manifest, scaling, values};
+use crate::scenario::{Scenario, manifest, scaling, values};
 use crate::text::{self, quote};
 use input::printable;
 use std::path::{Path, PathBuf};
@@ -64,7 +64,6 @@ impl Plan {
     }
 
     /// [`Plan::read`]. `progress` gets the bytes of the trace that have been read, and their total if it is known.
-    #[doc(hidden)]
     pub fn read_with(input: &Input, progress: &dyn Fn(u64, Option<u64>)) -> Result<Plan, InputError> {
         let (mut document, notes) =
             input.scenario.as_deref().map(|path| settings(path, input)).transpose()?.unwrap_or_default();
@@ -111,7 +110,7 @@ impl Plan {
         let mut steps: u64 = 0;
         for (label, document) in &self.runs {
             let scenario = Arc::new(self.scenario(document).map_err(InputError::into_message)?);
-            let mut simulation = Simulation::of(scenario.clone());
+            let mut simulation = Simulation::new(scenario.clone());
             while simulation.step() {
                 steps += 1;
                 if steps.is_multiple_of(PROGRESS_EVERY * STEPS) {
@@ -123,9 +122,9 @@ impl Plan {
         Ok(report)
     }
 
-    fn scenario(&self, document: &Document) -> Result<Setup, InputError> {
+    fn scenario(&self, document: &Document) -> Result<Scenario, InputError> {
         let own = self.load_varies.then(|| self.source.read(document, &|_, _| {})).transpose()?;
-        Setup::read(document, own.as_ref().unwrap_or(&self.profile))
+        Scenario::read(document, own.as_ref().unwrap_or(&self.profile))
     }
 }
 

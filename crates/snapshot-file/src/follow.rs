@@ -24,7 +24,7 @@ const UNFINISHED_MAX: Duration = Duration::from_millis(300);
 #[derive(Debug)]
 pub struct Snapshots {
     /// Empty, with version 0, until the file is first valid. An invalid file leaves the last snapshot in place.
-    pub world: channel::Receiver<Arc<Snapshot>>,
+    pub latest: channel::Receiver<Arc<Snapshot>>,
     pub health: channel::Receiver<Health>,
     /// Resolves after the shutdown.
     pub ended: JoinHandle<()>,
@@ -56,7 +56,7 @@ pub fn follow(
             () = shutdown => {}
         }
     });
-    (Snapshots { world: snapshots, health: health_receiver, ended }, config)
+    (Snapshots { latest: snapshots, health: health_receiver, ended }, config)
 }
 
 struct Follower {

@@ -2,8 +2,7 @@
 
 use crate::resolve::{self, Content};
 use model::moment::Moment;
-use model::service::{Pod, ServiceView, Snapshot};
-use model::world::StartFailure;
+use model::service::{Pod, ServiceView, Snapshot, StartFailure};
 use std::sync::Arc;
 
 /// The last snapshot.

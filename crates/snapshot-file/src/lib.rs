@@ -1,15 +1,11 @@
 //! The file platform: snapshots and routes come from one YAML file, and orders go into a second. A
 //! supervisor of the user's writes the first and reads the second; docs/reference/file-platform.md
 //! describes both.
-//!
-//! This crate is no API, and may change in any release. `platform` has the released paths.
-#![doc(hidden)]
 
 pub mod check;
 pub mod follow;
 mod history;
 mod ingress;
-#[doc(hidden)]
 pub mod orders;
 mod read;
 mod resolve;

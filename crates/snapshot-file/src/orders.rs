@@ -2,8 +2,7 @@
 
 use crate::{folder, read};
 use model::revision::RevisionId;
-use model::service::{Order, Snapshot};
-use model::world::Path;
+use model::service::{Order, Path, Snapshot};
 use serde::Deserialize;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};

@@ -3,9 +3,8 @@
 use crate::{ingress, schema};
 use model::duration;
 use model::revision::{NO_LIMIT, RevisionId};
-use model::service::{PodState, ServiceSpec};
+use model::service::{Network, Path, PodState, Routes, ServiceSpec, StartFailureKind};
 use model::settings::{self, CONCURRENCY, Given, Kind, Platform, Setting};
-use model::world::{Network, Path, Routes, StartFailureKind};
 use routes::service::ServiceRules;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};

@@ -2,8 +2,7 @@
 
 use model::moment::Moment;
 use model::revision::RevisionId;
-use model::service::{Order, PodState, Snapshot};
-use model::world::{Network, Path as Way};
+use model::service::{Network, Order, Path as Way, PodState, Snapshot};
 use snapshot_file::follow::{Snapshots, follow};
 use snapshot_file::orders::{read_orders, write_orders};
 use snapshot_file::{LOOK_EVERY, Source};
@@ -71,7 +70,7 @@ impl Bench {
     }
 
     async fn version(&mut self, version: u64) -> Arc<Snapshot> {
-        let found = timeout(PATIENCE, self.snapshots.world.wait_for(|world| world.version >= version)).await;
+        let found = timeout(PATIENCE, self.snapshots.latest.wait_for(|world| world.version >= version)).await;
         found.expect("a snapshot").expect("it runs").clone()
     }
 
@@ -140,7 +139,7 @@ async fn an_invalid_file_keeps_the_last_snapshot_and_is_reported_once_per_change
         bench.write(content);
         let fault = bench.fault(n as u64 + 1).await;
         assert!(fault.contains(why), "{content:?}: {fault}");
-        assert_eq!(bench.snapshots.world.borrow().version, 1, "{content:?}");
+        assert_eq!(bench.snapshots.latest.borrow().version, 1, "{content:?}");
     }
     // An unchanged invalid file is not reported again.
     tokio::time::sleep(LOOK_EVERY * 4).await;
@@ -159,7 +158,7 @@ async fn a_file_written_in_pieces_is_loaded_once_complete() {
     for piece in ONE.as_bytes().chunks(40) {
         file.write_all(piece).unwrap();
         tokio::time::sleep(Duration::from_millis(20)).await;
-        let seen = bench.snapshots.world.borrow().clone();
+        let seen = bench.snapshots.latest.borrow().clone();
         assert!(seen.version == 1 || seen.revisions.values().all(|view| view.pods.len() == 2));
     }
     let snapshot = bench.version(2).await;
@@ -226,7 +225,7 @@ async fn a_file_behind_links_is_followed_wherever_it_goes() {
     let mut max = async |wanted: i32| {
         let is =
             |snapshot: &Arc<Snapshot>| snapshot.revisions.values().any(|view| view.spec.bounds.max_scale == wanted);
-        timeout(PATIENCE, snapshots.world.wait_for(is)).await.unwrap().unwrap();
+        timeout(PATIENCE, snapshots.latest.wait_for(is)).await.unwrap().unwrap();
     };
     max(5).await;
     write(&at("v2/world.yaml"), 6);
@@ -257,11 +256,11 @@ async fn orders_of_deleted_revisions_are_removed_once_a_snapshot_is_known() {
         ended.await.unwrap();
         read_orders(&path).unwrap().iter().map(|order| order.revision.name.to_string()).collect::<Vec<_>>()
     };
-    assert_eq!(after_ordering(bench.snapshots.world.clone(), "old").await, ["old"]);
-    assert_eq!(after_ordering(bench.snapshots.world.clone(), "shop-00001").await, ["old", "shop-00001"]);
+    assert_eq!(after_ordering(bench.snapshots.latest.clone(), "old").await, ["old"]);
+    assert_eq!(after_ordering(bench.snapshots.latest.clone(), "shop-00001").await, ["old", "shop-00001"]);
     bench.write(ONE);
     bench.version(1).await;
-    assert_eq!(after_ordering(bench.snapshots.world.clone(), "late").await, ["shop-00001"]);
+    assert_eq!(after_ordering(bench.snapshots.latest.clone(), "late").await, ["shop-00001"]);
 }
 
 #[tokio::test]

@@ -1,9 +1,6 @@
 //! The document of `GET /status`, as `zeroscale` writes it, and as `zeroscale status` and the dashboard read it.
 //!
 //! The autoscaler and the activator declare their own parts, and this crate joins them.
-//!
-//! This crate is no API, and may change in any release.
-#![doc(hidden)]
 
 mod overview;
 mod revision;

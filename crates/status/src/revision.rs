@@ -44,7 +44,7 @@ pub struct Revision {
     /// How long `zeroscale wake` still keeps it awake.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub awake_for_seconds: Option<f64>,
-    /// `None` from an instance of release 0.1.
+    /// `None` in an autoscaler's own status, which lacks the activators' part.
     #[serde(flatten)]
     pub outcomes: Option<Outcomes>,
 }

@@ -8,7 +8,7 @@ use crate::launch::Launched;
 use crate::obstacle::Obstacle;
 use crate::pod::{Failure, PodEvent, PodTask, RunEnd};
 use crate::workload::Workload;
-use model::world::StartFailureKind;
+use model::service::StartFailureKind;
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -10,7 +10,7 @@ pub struct Backoff {
     /// Longest wait (default 10 s).
     pub cap: Duration,
     /// A pod's failures are forgotten once it has been ready this long (default 10 s).
-    pub reset_after: Duration,
+    pub(crate) reset_after: Duration,
 }
 
 impl Default for Backoff {

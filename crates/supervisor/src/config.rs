@@ -9,8 +9,7 @@ use http::{HeaderName, HeaderValue};
 use http_proxy::message::secret::Secret;
 use model::moment::Moment;
 use model::revision::RevisionId;
-use model::service::{Dependency, ServiceSpec};
-use model::world::{Holding, PodName, Routes};
+use model::service::{Dependency, Holding, PodName, Routes, ServiceSpec};
 use runtime::net::fds::Budget;
 use std::ffi::OsString;
 use std::fmt::Debug;
@@ -191,7 +190,7 @@ impl App {
     }
 
     /// Whether its pods are containers, as far as its settings show.
-    pub fn is_in_container(&self) -> bool {
+    pub(crate) fn is_in_container(&self) -> bool {
         self.container.is_some() || is_run_command(&self.command)
     }
 

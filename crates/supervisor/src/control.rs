@@ -8,7 +8,7 @@ use crate::drain::Urgency;
 use crate::history::History;
 use crate::inspect::Tree;
 use model::revision::RevisionId;
-use model::world::PodName;
+use model::service::PodName;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -59,13 +59,11 @@ impl fmt::Display for Limit {
 
 /// The processes of a pod that has become ready.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct PodProcess {
     pub pod: PodName,
     /// The command's process, which leads the pod's process group; 0 if the pod has no command.
     pub pid: u32,
     /// Set if the app runs in a container: its cgroup, or why that cannot be read.
-    #[doc(hidden)]
     pub container: Option<Result<ContainerCgroup, String>>,
 }
 
@@ -76,7 +74,6 @@ impl PodProcess {
     }
 
     /// Why the pod's CPU and memory cannot be read, if it runs in a container whose cgroup is out of reach.
-    #[doc(hidden)]
     pub fn why_unmeasurable(&self) -> Option<String> {
         self.container.as_ref()?.as_ref().err().cloned()
     }

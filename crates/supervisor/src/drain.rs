@@ -4,8 +4,7 @@
 use crate::config::RunningSidecar;
 use crate::launch::Launched;
 use crate::pod::PodTask;
-use model::service::ServiceSpec;
-use model::world::Holding;
+use model::service::{Holding, ServiceSpec};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;

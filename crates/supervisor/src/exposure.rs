@@ -6,7 +6,7 @@ use crate::control::Registry;
 use crate::listeners;
 use crate::pod::PodTask;
 use model::revision::RevisionId;
-use model::world::PodName;
+use model::service::PodName;
 use parking_lot::Mutex;
 use std::convert::Infallible;
 use std::net::SocketAddr;

@@ -23,7 +23,7 @@ pub struct History {
     /// Whether the log has advised a readiness path.
     pub(super) has_readiness_hint: bool,
     /// What its container waits for, as a sentence.
-    pub obstacle: Option<String>,
+    pub(crate) obstacle: Option<String>,
     /// Where other machines can reach its last pod, as a sentence.
     pub exposure: Option<String>,
     /// The warning for a service that has got a second pod without being set up to scale.

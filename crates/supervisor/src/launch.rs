@@ -13,7 +13,7 @@ use crate::port::Port;
 use crate::reaper::{Launch, Spawn};
 use crate::workload::Workload;
 use crate::{Shared, describe};
-use model::world::PodName;
+use model::service::PodName;
 use runtime::net::fds::{Room, Taken};
 use rustix::io::Errno;
 use rustix::pipe::{PipeFlags, pipe_with};

@@ -3,9 +3,6 @@
 //! One reconciler task owns the state and publishes snapshots, and each pod has a task for its
 //! lifecycle. A [`reaper`] process is the pods' parent and kills them if `zeroscale` dies. The
 //! caller starts a sidecar for each `SidecarRequest`.
-//!
-//! This crate is no API, and may change in any release. `platform` has the released paths.
-#![doc(hidden)]
 
 mod await_container;
 mod backoff;
@@ -56,7 +53,7 @@ use std::sync::Arc;
 
 /// The most pods at a time, whatever `max_pods` is, so that a typo cannot exhaust the
 /// machine.
-pub const HARD_MAX_PODS: u32 = 4096;
+pub(crate) const HARD_MAX_PODS: u32 = 4096;
 
 /// What all pods share.
 struct Shared {

@@ -1,6 +1,6 @@
 //! Unique pod names: the revision's name and a suffix.
 
-use model::world::PodName;
+use model::service::PodName;
 
 #[derive(Debug)]
 pub(super) struct Names {

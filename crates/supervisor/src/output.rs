@@ -9,7 +9,7 @@ mod lines;
 use backlog::Backlog;
 use lines::{Lines, TokenBucket, without_styling};
 use model::revision::RevisionId;
-use model::world::PodName;
+use model::service::PodName;
 use parking_lot::Mutex;
 use std::fmt;
 use std::sync::Arc;

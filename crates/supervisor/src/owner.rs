@@ -3,7 +3,7 @@
 
 use crate::inspect::{self, Tree};
 use crate::reaper::pod_of;
-use model::world::PodName;
+use model::service::PodName;
 use runtime::net::peer::listener;
 use rustix::process::{Pid, geteuid};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};

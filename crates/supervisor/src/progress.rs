@@ -7,7 +7,7 @@ use crate::obstacle::{Obstacle, SHOWN_AFTER};
 use crate::pod::{Failure, PodTask};
 use crate::probe::Miss;
 use crate::{describe, listeners};
-use model::world::StartFailureKind;
+use model::service::StartFailureKind;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::convert::Infallible;

@@ -38,7 +38,7 @@ pub fn start(mut config: Config, links: Links, shutdown: CancellationToken) -> i
     let reconciler = Reconciler::new(apps, Arc::new(shared), &control);
     let snapshots = reconciler.snapshots();
     let ended = tokio::spawn(reconciler.run(queued_orders, queued_commands, shutdown, reaper_task));
-    Ok((Platform { world: snapshots, orders, ended }, control))
+    Ok((Platform { snapshots, orders, ended }, control))
 }
 
 fn check(config: &Config) -> io::Result<()> {

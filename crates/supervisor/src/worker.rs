@@ -12,7 +12,7 @@ use crate::probe::{Miss, Probe};
 use crate::readiness::EXEC_INTERVAL;
 use crate::revision::NO_ADDRESS;
 use crate::{await_container, describe, drain, exposure};
-use model::world::StartFailureKind;
+use model::service::StartFailureKind;
 use std::convert::Infallible;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::OnceLock;

@@ -139,7 +139,7 @@ impl Behavior {
     ///
     /// # Errors
     /// The first invalid field, with a path that starts at `behavior`.
-    pub fn spec(&self) -> Result<hpa::Behavior, Invalid> {
+    pub(crate) fn spec(&self) -> Result<hpa::Behavior, Invalid> {
         let rules = |rules: &Option<Rules>, path: &str| rules.as_ref().map(|rules| rules.spec(path)).transpose();
         let behavior = hpa::Behavior {
             scale_up: rules(&self.scale_up, "behavior.scaleUp")?.unwrap_or_default(),
@@ -165,7 +165,7 @@ impl Rules {
         // `validate` refuses NaN, and names the field.
         let tolerance = match &self.tolerance {
             Value::Null => None,
-            Value::String(text) => Some(crate::quantity::parse(text).unwrap_or(f64::NAN)),
+            Value::String(text) => Some(model::quantity::parse(text).unwrap_or(f64::NAN)),
             other => Some(other.as_f64().unwrap_or(f64::NAN)),
         };
         Ok(hpa::Rules {

@@ -7,18 +7,14 @@ mod config;
 mod credentials;
 mod failure;
 mod fields;
-#[doc(hidden)]
 pub mod network;
 mod plan;
-#[doc(hidden)]
 pub mod poller;
-pub mod quantity;
 mod sources;
 mod trigger;
 
 pub use config::{Behavior, Config, Fallback};
 pub use credentials::{Authentication, Credentials, Lookup};
-pub use plan::validate;
 pub use poller::Poller;
 pub use trigger::{AuthenticationRef, Invalid, Trigger};
 

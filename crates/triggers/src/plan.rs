@@ -2,9 +2,9 @@
 
 use crate::credentials::{self, Resolved};
 use crate::fields::{Fields, TIMEOUT, invalid};
-use crate::quantity;
 use crate::sources::Query;
 use crate::trigger::{Invalid, Trigger};
+use model::quantity;
 use policy::hpa::{Resource, ResourceTarget};
 use policy::signal::{MetricType, ResourceSpec};
 use std::sync::Arc;
@@ -26,15 +26,6 @@ pub(crate) struct Poll {
     pub(crate) query: Query,
     pub(crate) metric_type: MetricType,
     pub(crate) timeout: Duration,
-}
-
-/// Checks triggers without I/O. Where a trigger refers to credentials, its connection settings are
-/// checked once those are looked up.
-///
-/// # Errors
-/// The first invalid field.
-pub fn validate(triggers: &[Trigger]) -> Result<(), Invalid> {
-    plans(triggers).map(drop)
 }
 
 pub(crate) fn plans(triggers: &[Trigger]) -> Result<Vec<Plan>, Invalid> {
@@ -150,7 +141,7 @@ mod tests {
             ("type: cpu, metadata: {value: 50".to_owned(), "metricType: must be Utilization"),
         ] {
             let triggers = triggers(&format!("[{{{trigger}}}}}]"));
-            let error = validate(&triggers).unwrap_err().to_string();
+            let error = plans(&triggers).map(drop).unwrap_err().to_string();
             assert!(error.starts_with(&format!("triggers[0].{expected}")), "{trigger}: {error}");
             assert!(!error.contains("hunter2"), "{error}");
         }

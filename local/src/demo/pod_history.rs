@@ -1,7 +1,6 @@
 //! Tracks the pods during the demo, from the platform's snapshots.
 
-use model::service::Snapshot;
-use model::world::Path;
+use model::service::{Path, Snapshot};
 use std::time::{Duration, Instant};
 
 #[derive(Clone, Copy, Debug, Default)]

@@ -1,6 +1,6 @@
 //! What each pod is doing, as its sidecar tells it.
 
-use model::world::PodName;
+use model::service::PodName;
 use parking_lot::Mutex;
 use queue_proxy::activity::Activity;
 use std::collections::BTreeMap;

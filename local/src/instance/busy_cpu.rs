@@ -2,8 +2,7 @@
 
 use super::actions::Actions;
 use crate::signals::usage::{self, Histories};
-use model::service::{ServiceView, Snapshot};
-use model::world::PodName;
+use model::service::{PodName, ServiceView, Snapshot};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;

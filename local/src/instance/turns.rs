@@ -2,7 +2,7 @@
 
 use model::moment::Moment;
 use model::revision::RevisionId;
-use model::world::PodName;
+use model::service::PodName;
 use std::time::Duration;
 
 /// A service counts as idle this long after its last request, so that a page's requests keep it between them.

@@ -111,7 +111,7 @@ fn sticky(key: &str) -> Result<ServiceRules, String> {
 
 /// A positive quantity, in thousandths.
 fn quantity(text: &str) -> Result<i64, &'static str> {
-    let milli = triggers::quantity::parse(text).map(|units| (units * 1000.0).round() as i64);
+    let milli = model::quantity::parse(text).map(|units| (units * 1000.0).round() as i64);
     milli.filter(|&milli| milli > 0).ok_or("expected a positive quantity such as 2, 250m or 512Mi")
 }
 

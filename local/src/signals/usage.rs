@@ -3,8 +3,7 @@
 
 use model::moment::Moment;
 use model::revision::RevisionId;
-use model::service::{Pod, Snapshot};
-use model::world::PodName;
+use model::service::{Pod, PodName, Snapshot};
 use policy::hpa::{self, Container, ContainerKind, ContainerUsage, Phase, PodMetrics, Quantities, Readiness};
 use policy::signal::{Reading, Usage};
 use procfs::WithCurrentSystemInfo;

@@ -7,8 +7,8 @@ use super::probe::Probe;
 use super::template::{self, Start, Template};
 use super::yaml::{self, Field};
 use knative::annotations::metric;
+use model::quantity;
 use model::settings::{self, Given, Kind, MAX_SCALE, METRIC, Platform, TARGET};
-use triggers::quantity;
 
 const READINESS_PATH: &str = "readiness-path";
 const APP_PROTOCOL: &str = "app-protocol";

@@ -182,7 +182,7 @@ pub(super) fn is_too_large(command: &[String], env: &[(String, String)]) -> bool
 /// A positive quantity, in thousandths.
 pub(super) fn thousandths(field: &Field<'_>) -> Option<i64> {
     let text = field.text()?;
-    let units = triggers::quantity::parse(text).filter(|units| *units >= 0.0);
+    let units = model::quantity::parse(text).filter(|units| *units >= 0.0);
     let units = units.or_else(|| field.invalid(format_args!("{text:?} is not a quantity such as 250m")))?;
     Some((units * 1000.0).ceil() as i64).filter(|thousandths| *thousandths > 0)
 }

@@ -13,12 +13,13 @@ mod telemetry;
 mod tests;
 
 pub use ports::Ports;
-pub(crate) use ports::parse_target;
+use ports::parse_target;
 
 use crate::config::{Config, QUEUE_DEPTH_PER_SLOT};
 use crate::readiness::Readiness;
-use http_proxy::config::http1::Http1;
+use http_proxy::message::headers::NamePeer;
 use http_proxy::message::trust::Trust;
+use http_proxy::server::client_timeouts::ClientTimeouts;
 use model::compat::Compat;
 use model::revision::{NO_LIMIT, RevisionId, Timeouts};
 use model::service::DEFAULT_REQUEST_TIMEOUT;
@@ -32,9 +33,9 @@ use std::time::Duration;
 /// Where the controller mounts certificates.
 const CERT_DIR: &str = "/var/lib/knative/certs";
 
-pub(crate) const PROGRESS_TIMEOUT: &str = "ZEROSCALE_PROGRESS_TIMEOUT";
+const PROGRESS_TIMEOUT: &str = "ZEROSCALE_PROGRESS_TIMEOUT";
 
-/// Everything that the program reads from its environment, except for the [`crate::Options`].
+/// Everything that the program reads from its environment.
 #[derive(Clone)]
 pub struct Settings {
     pub config: Config,
@@ -46,8 +47,6 @@ pub struct Settings {
     pub identity: Identity,
     /// Request metrics, traces and logs.
     pub observe: observe::Config,
-    /// The obsolete `ZEROSCALE_HTTP1`. `hyper` is an error, or only a warning with the feature `hyper-http1`.
-    pub http1: Http1,
     pub log: Log,
 }
 
@@ -87,7 +86,7 @@ pub fn read(env: &mut Env, exists: impl Fn(&Path) -> bool) -> Settings {
         pod: config.pod.clone(),
         pod_ip: pod_ip.into(),
     };
-    Settings { config, ports, tls, identity, observe, http1: Http1::read(env), log }
+    Settings { config, ports, tls, identity, observe, log }
 }
 
 /// Reads the TLS settings. As in Knative, TLS is enabled and its variables are read only if the certificate files
@@ -142,7 +141,46 @@ fn read_config(env: &mut Env, app: SocketAddr, compat: Compat) -> Config {
     }
     config.readiness = read_readiness(env, app, compat);
     config.stats_push = env.own("ZEROSCALE_STATS_ADDR", parse_target);
+    read_extensions(env, &mut config);
     config
+}
+
+/// Reads the settings of what Knative's sidecar lacks.
+fn read_extensions(env: &mut Env, config: &mut Config) {
+    config.app_protocol = env.own("ZEROSCALE_APP_PROTOCOL", str::parse).unwrap_or_default();
+    config.has_h2c_port = env.raw("QUEUE_SERVING_PORT") == Some("8013");
+    config.hold_slot = read_optional_flag(env, "ZEROSCALE_HOLD_SLOT");
+    config.token_file = env.own_form("ZEROSCALE_TOKEN_FILE", "path");
+    config.announce_to = env.own("ZEROSCALE_ANNOUNCE_ADDR", parse_target);
+    config.knative_namespace = Some(env.text("SYSTEM_NAMESPACE")).filter(|namespace| !namespace.is_empty());
+    config.client_timeouts = ClientTimeouts::read(env);
+    config.progress_timeout = env.duration(PROGRESS_TIMEOUT).filter(|timeout| !timeout.is_zero());
+    config.drain_deadline = env.duration("ZEROSCALE_DRAIN_DEADLINE");
+    config.stream_grace = env.duration("ZEROSCALE_DRAIN_STREAM_GRACE");
+    config.drains_sessions = read_optional_flag(env, "ZEROSCALE_DRAIN_SESSIONS");
+    config.last_resort = env.own("ZEROSCALE_DRAIN_LAST_RESORT", str::parse);
+    config.name_peer = env.own("ZEROSCALE_FORWARDED_FOR", parse_forwarded_for).unwrap_or_default();
+    config.app_fallbacks = env.own("ZEROSCALE_APP_FALLBACK_ADDRS", parse_ip_list).unwrap_or_default();
+    config.drain_secret = env.own("ZEROSCALE_DRAIN_SECRET", str::parse);
+    config.peer_secret = env.own("ZEROSCALE_PEER_SECRET", str::parse);
+}
+
+/// Reads a boolean for which an empty value means unset. [`Env::flag`] alone would report an empty value as invalid.
+fn read_optional_flag(env: &mut Env, variable: &str) -> bool {
+    !env.text(variable).is_empty() && env.flag(variable)
+}
+
+fn parse_forwarded_for(text: &str) -> Result<NamePeer, String> {
+    match text {
+        "append" => Ok(NamePeer::Always),
+        "pass" => Ok(NamePeer::IfFirst),
+        _ => Err("must be append or pass".to_owned()),
+    }
+}
+
+fn parse_ip_list(text: &str) -> Result<Vec<IpAddr>, String> {
+    let items = text.split(',').map(str::trim).filter(|item| !item.is_empty());
+    items.map(|item| item.parse().map_err(|_| format!("`{item}` is not an IP address"))).collect()
 }
 
 fn read_app_address(env: &mut Env, compat: Compat) -> SocketAddr {

@@ -2,7 +2,6 @@
 
 use super::*;
 use crate::readiness::{Check, Probe, Target};
-use http_proxy::config::http1::Http1;
 use http_proxy::message::trust::Ranges;
 use http_proxy::net::tls::{CHECK_EVERY, CHECK_EVERY_STRICT, Version};
 use policy::sidecar::probe::Manner;
@@ -50,8 +49,7 @@ const STRICT: (&str, &str) = ("ZEROSCALE_COMPAT", "strict");
 
 #[test]
 fn the_stock_environment_is_read() {
-    let Settings { config, ports, tls, identity, observe, http1, log } = settings(&[]);
-    assert_eq!(http1, Http1::Own);
+    let Settings { config, ports, tls, identity, observe, log } = settings(&[]);
     assert_eq!((&*config.pod, config.revision.to_string().as_str()), ("pod-1", "ns1/rev1"));
     assert_eq!((config.app.to_string().as_str(), config.container_concurrency), ("127.0.0.1:8080", 0));
     assert_eq!(config.timeouts.total, Duration::from_secs(300));

@@ -28,7 +28,7 @@ async fn respond(sidecar: Arc<Sidecar>, request: Request<Incoming>) -> Response<
         return side::not_found();
     }
     let peer = request.extensions().get::<SocketAddr>().map_or(UNKNOWN_PEER, |peer| peer.ip().to_canonical());
-    let secret = sidecar.options.drain_secret.as_ref();
+    let secret = sidecar.config.drain_secret.as_ref();
     let is_allowed_peer = sidecar.config.trust.peers.contains(peer)
         || kubelet::is_link_local_caller(peer, secret, &Fields::from_map(request.headers()));
     if !is_allowed_peer {
@@ -41,7 +41,7 @@ async fn respond(sidecar: Arc<Sidecar>, request: Request<Incoming>) -> Response<
     sidecar.drain.hook().await;
     // Knative expects an app to finish its requests after SIGTERM. The app of an injected sidecar may not do so, and
     // its hook therefore waits for the last request.
-    if sidecar.options.is_injected() && sidecar.drain.phase() == Phase::Closing {
+    if sidecar.config.is_injected() && sidecar.drain.phase() == Phase::Closing {
         sidecar.drain_finished.wait().await;
     }
     Response::new(Body::empty())

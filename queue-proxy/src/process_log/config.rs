@@ -23,7 +23,7 @@ pub(crate) const KEYS: &[&str] = &[
 
 /// zap's log levels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Level {
+pub(crate) enum Level {
     Debug,
     /// State changes.
     Info,
@@ -40,7 +40,7 @@ pub enum Level {
 
 impl Level {
     /// Parses a level's name, in lower or upper case.
-    pub fn parse(name: &str) -> Option<Level> {
+    pub(crate) fn parse(name: &str) -> Option<Level> {
         Some(match name.to_ascii_lowercase().as_str() {
             "debug" => Level::Debug,
             "info" => Level::Info,

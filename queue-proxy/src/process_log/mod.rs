@@ -19,17 +19,14 @@ use parking_lot::Mutex;
 use runtime::clock;
 use runtime::telemetry::log_writer::{self, LogWriter};
 use std::fs::OpenOptions;
-use std::io::Write;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 pub(crate) use config::KEYS;
-pub use config::Level;
+pub(crate) use config::Level;
 
 const LOGGER: &str = "queueproxy";
 /// The logger's name if the configuration is invalid.
 const FALLBACK_LOGGER: &str = "fallback-logger.queueproxy";
-
-static INSTALLED: OnceLock<ProcessLog> = OnceLock::new();
 
 /// The process log. Clones share its outputs.
 #[derive(Clone)]
@@ -75,7 +72,6 @@ impl ProcessLog {
 
     /// Makes this the log of the process. Later calls do nothing, because tests share a process.
     pub fn install(&self) {
-        let _ = INSTALLED.set(self.clone());
         let _ = tracing::subscriber::set_global_default(Events::new(self.clone()));
     }
 
@@ -88,16 +84,6 @@ impl ProcessLog {
         self.write(&line.end());
     }
 
-    /// Logs at the fatal level, which `tracing` lacks. The caller exits.
-    pub fn fatal(&self, message: &str, error: &str) {
-        let mut line = self.format.begin(Level::Fatal, clock::to_wall(clock::now()), None, message);
-        if !error.is_empty() {
-            line.add_string("error", error);
-        }
-        self.write(&line.end());
-        log_writer::flush();
-    }
-
     fn write(&self, line: &str) {
         for output in self.outputs.iter() {
             match output {
@@ -105,16 +91,6 @@ impl ProcessLog {
                 #[cfg(test)]
                 Output::Buffer(buffer) => buffer.lock().extend(line.as_bytes()),
             }
-        }
-    }
-}
-
-/// Logs a fatal error to the installed log, or as plain text to standard error if there is none yet.
-pub fn fatal(message: &str, error: &str) {
-    match INSTALLED.get() {
-        Some(log) => log.fatal(message, error),
-        None => {
-            let _ = writeln!(std::io::stderr(), "{message}: {error}");
         }
     }
 }

@@ -91,10 +91,9 @@ fn events_are_lines_with_their_fields_and_only_from_the_level_on() {
         tracing::debug!("not this");
         tracing::error!(error = "boom", port = 8012, "error reverse proxying request");
     });
-    log.fatal("failed to parse", "it is no JSON");
     let text = String::from_utf8(buffer.lock().clone()).unwrap();
     let lines: Vec<serde_json::Value> = text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
-    assert_eq!(lines.len(), 2);
+    assert_eq!(lines.len(), 1);
     assert_eq!(lines[0]["severity"], "ERROR");
     assert_eq!(lines[0]["message"], "error reverse proxying request");
     assert_eq!(
@@ -102,5 +101,4 @@ fn events_are_lines_with_their_fields_and_only_from_the_level_on() {
         (&"boom".into(), &8012.into(), &"abc".into())
     );
     assert!(lines[0]["caller"].as_str().unwrap().starts_with("process_log/tests.rs:"));
-    assert_eq!((&lines[1]["severity"], &lines[1]["error"]), (&"EMERGENCY".into(), &"it is no JSON".into()));
 }

@@ -22,7 +22,7 @@ pub(super) fn send(
     body: Body,
     delivery: &mut Delivery,
 ) -> impl Future<Output = SendResult> {
-    match &sidecar.options.app_exited {
+    match &sidecar.config.app_exited {
         None => Either::Left(version::send(sidecar, pool, head, body, delivery)),
         Some(exited) => Either::Right(Box::pin(send_until_exit(exited, sidecar, pool, head, body, delivery))),
     }

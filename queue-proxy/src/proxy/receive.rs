@@ -5,6 +5,7 @@ use super::context::{RequestContext, Slot};
 use crate::kubelet;
 use crate::sidecar::Sidecar;
 use http::{Method, Version};
+use http_body::Body as _;
 use http_proxy::body::Body;
 use http_proxy::body::deadline::Deadlines;
 use http_proxy::body::incoming::Incoming;
@@ -19,9 +20,8 @@ use http_proxy::message::upgrade::decline_http2;
 use http_proxy::message::{headers, scrape};
 use http_proxy::protocol::h1::{Interim, OnUpgrade};
 use http_proxy::server::downstream::Downstream;
-use hyper::body::Body as _;
 use model::compat::Compat;
-use observe::facts::Arrival;
+use observe::Arrival;
 use runtime::clock;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -58,13 +58,13 @@ pub(super) struct RequestedUpgrade {
 /// to the whole machine, and such a request has evaded the activator's access checks.
 #[inline]
 pub(super) fn bypasses_activator(sidecar: &Sidecar, request_headers: &Fields) -> bool {
-    sidecar.options.embedded && lacks_peer_secret(sidecar, request_headers)
+    sidecar.config.embedded && lacks_peer_secret(sidecar, request_headers)
 }
 
 /// Returns whether the sidecar has a peer secret that the request does not carry.
 #[inline]
 fn lacks_peer_secret(sidecar: &Sidecar, request_headers: &Fields) -> bool {
-    sidecar.options.peer_secret.as_ref().is_some_and(|secret| !secret.is_in(request_headers))
+    sidecar.config.peer_secret.as_ref().is_some_and(|secret| !secret.is_in(request_headers))
 }
 
 #[inline]
@@ -125,7 +125,7 @@ fn trust_for<'a>(sidecar: &'a Sidecar, request_headers: &Fields) -> &'a Trust {
 #[inline]
 fn is_link_local_probe(sidecar: &Sidecar, peer: IpAddr, request_headers: &Fields) -> bool {
     request_headers.get(Name::NetworkProbe) == Some(b"queue")
-        && kubelet::is_link_local_caller(peer, sidecar.options.peer_secret.as_ref(), request_headers)
+        && kubelet::is_link_local_caller(peer, sidecar.config.peer_secret.as_ref(), request_headers)
 }
 
 #[inline]
@@ -142,7 +142,7 @@ fn is_uncounted(sidecar: &Sidecar, head: &RequestHead, received: Names) -> bool 
     let is_warm_up =
         head.get(Name::KubeletProbe).is_some_and(|mark| mark == WARM_UP.as_bytes()) && !head::is_proxied(head);
     // Prometheus finds this port in the Service's EndpointSlices, and its scrapes would keep the service awake.
-    let is_scrape = scrape::discovered_target(head, received).is_some() && sidecar.options.is_injected();
+    let is_scrape = scrape::discovered_target(head, received).is_some() && sidecar.config.is_injected();
     is_exempt_probe || is_warm_up || is_scrape
 }
 
@@ -155,7 +155,7 @@ pub(super) fn deadlines(
     upload: Option<&Upload>,
 ) -> Deadlines {
     let mut deadlines = Deadlines::for_client(downstream, &sidecar.config.timeouts, arrived);
-    deadlines.require_progress(sidecar.options.progress_timeout);
+    deadlines.require_progress(sidecar.config.progress_timeout);
     if let Some(upload) = upload
         && sidecar.settings.upload_resets_idle
     {
@@ -174,14 +174,14 @@ fn note_activator(downstream: &Downstream) {
 
 #[inline]
 fn rewrite_for_app(ctx: &RequestContext<'_>, peer: IpAddr, head: &mut RequestHead) {
-    let Sidecar { config, options, settings, .. } = &**ctx.sidecar;
+    let Sidecar { config, settings, .. } = &**ctx.sidecar;
     headers::to_app(head, config.compat, settings.repeated_host);
     if !head.has_host() {
         head.address(config.app.to_string().as_bytes());
     }
     // An embedded sidecar's peer is the activator in the same process, which is no hop for `X-Forwarded-For`.
-    if !options.embedded {
-        headers::add_peer(head, peer, options.name_peer);
+    if !config.embedded {
+        headers::add_peer(head, peer, config.name_peer);
     }
     // In a pod, the TLS port's peer is a proxy, which knows the real scheme.
     if ctx.downstream.tls && settings.name_scheme && !head.has(Name::XForwardedProto) {

@@ -7,6 +7,7 @@ use super::reject::{Rejection, reject};
 use crate::lease;
 use crate::sidecar::Sidecar;
 use http::{StatusCode, Version};
+use http_body::Body as _;
 use http_proxy::body::Body;
 use http_proxy::body::meter::Both;
 use http_proxy::body::rpc::RpcStream;
@@ -22,7 +23,6 @@ use http_proxy::message::upgrade::upgrade_offers;
 use http_proxy::server::refusal::Refusal;
 use http_proxy::server::tunnel;
 use http_proxy::server::tunnel::{TunnelOptions, open_tunnel};
-use hyper::body::Body as _;
 use runtime::clock;
 use tokio::time::Instant;
 

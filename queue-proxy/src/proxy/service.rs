@@ -52,7 +52,7 @@ impl PortService for ProxyService {
     }
 
     fn client_timeouts(&self) -> ClientTimeouts {
-        self.sidecar.options.client_timeouts.in_mode(self.sidecar.config.compat)
+        self.sidecar.config.client_timeouts.in_mode(self.sidecar.config.compat)
     }
 
     fn note_tls_handshake(&self) {

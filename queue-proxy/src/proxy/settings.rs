@@ -1,7 +1,7 @@
 //! The switches in which the request path differs between the default mode and strict mode, which reproduces Knative.
 //! They are resolved once, at startup.
 
-use crate::options::Options;
+use crate::config::Config;
 use http_proxy::message::forwarded::RepeatedHost;
 use model::compat::Compat;
 use std::time::Duration;
@@ -48,8 +48,8 @@ pub(crate) struct ProxySettings {
 }
 
 impl ProxySettings {
-    pub(crate) fn new(compat: Compat, options: &Options) -> ProxySettings {
-        let strict = compat == Compat::Strict;
+    pub(crate) fn new(config: &Config) -> ProxySettings {
+        let strict = config.compat == Compat::Strict;
         ProxySettings {
             accept_offers: !strict,
             reorder_queue: !strict,
@@ -59,7 +59,7 @@ impl ProxySettings {
             websocket_close_frame: !strict,
             probe_version_after_close: !strict,
             prefer_http1: !strict,
-            name_scheme: !strict && options.standalone,
+            name_scheme: !strict && config.standalone,
             forward_h2c_upgrade: strict,
             exempt_kubelet_probes: strict,
             reuse_unproven_connections: strict,
@@ -68,7 +68,7 @@ impl ProxySettings {
             respond_to_malformed_http2: strict,
             await_small_bodies: !strict,
             upload_resets_idle: !strict,
-            repeated_host: if options.is_in_knative() { RepeatedHost::Kept } else { RepeatedHost::LeftOut },
+            repeated_host: if config.is_in_knative() { RepeatedHost::Kept } else { RepeatedHost::LeftOut },
             continue_timeout: if strict { Duration::from_secs(1) } else { Duration::from_millis(5) },
         }
     }

@@ -4,12 +4,12 @@
 use super::context::RequestContext;
 use super::receive::InboundRequest;
 use super::reject::Rejection;
+use http_body::Body as _;
 use http_proxy::body::Body;
 use http_proxy::body::replay::{PREFIX_BYTES_MAX, ReplayBody};
 use http_proxy::message::fields::Fields;
 use http_proxy::message::name::Name;
 use http_proxy::message::reason_code::ReasonCode;
-use hyper::body::Body as _;
 use std::future::poll_fn;
 
 /// Returns whether the request's body must arrive before the request is admitted.

@@ -5,6 +5,7 @@ use super::context::RequestContext;
 use super::receive::{self, InboundRequest};
 use super::reject::Rejection;
 use crate::dismiss;
+use http_body::Body as _;
 use http_proxy::body::Body;
 use http_proxy::body::deadline::Deadlines;
 use http_proxy::client::Received;
@@ -16,7 +17,6 @@ use http_proxy::message::request::RequestHead;
 use http_proxy::message::response::Reply;
 use http_proxy::protocol::h1::Hold;
 use http_proxy::server::abandoned::AbandonGuard;
-use hyper::body::Body as _;
 use model::compat::Compat;
 use std::pin::pin;
 use std::time::Duration;
@@ -41,7 +41,7 @@ pub(super) fn send(
         let mut take_body =
             |ctx: &mut RequestContext<'_>| ctx.telemetry.reads(std::mem::replace(&mut request.body, Body::empty()));
         let RequestContext { sidecar, downstream, .. } = *ctx;
-        if sidecar.options.hold_slot {
+        if sidecar.config.hold_slot {
             let body = take_body(ctx);
             // The detached task may outlive the context, so it needs deadlines of its own.
             let deadlines = receive::deadlines(sidecar, downstream, request.arrived, request.upload.as_ref());

@@ -14,6 +14,7 @@
 
 use crate::sidecar::Sidecar;
 use http::{Method, StatusCode, Version};
+use http_body::Body as _;
 use http_proxy::body::Body;
 use http_proxy::body::request::RequestBody;
 use http_proxy::client::delivery::Delivery;
@@ -24,7 +25,6 @@ use http_proxy::message::request::RequestHead;
 use http_proxy::message::response::Reply;
 use http_proxy::protocol::cause::Cause;
 use http_proxy::protocol::h1::Break;
-use hyper::body::Body as _;
 use parking_lot::Mutex;
 use policy::admission::retry::{Attempts, Repeat};
 use std::future::Future;
@@ -89,11 +89,11 @@ pub(crate) fn send(
     let known = *sidecar.app_version.evidence.lock();
     let is_upgrade = is_upgrade(head);
     let came_by_http2 = head.version == Version::HTTP_2;
-    let is_auto = sidecar.options.app_protocol == AppProtocol::Auto;
-    let keeps_version = !sidecar.settings.prefer_http1 || sidecar.options.has_h2c_port;
+    let is_auto = sidecar.config.app_protocol == AppProtocol::Auto;
+    let keeps_version = !sidecar.settings.prefer_http1 || sidecar.config.has_h2c_port;
     let is_stream = came_by_http2 && (keeps_version || matches!(Rpc::of(head), Some(Rpc::Grpc | Rpc::Connect)));
     let is_upload = came_by_http2 && is_auto && !is_stream && is_upload(head, &body, delivery, &known);
-    let use_http2 = should_use_http2(sidecar.options.app_protocol, &known, is_upgrade, is_stream || is_upload);
+    let use_http2 = should_use_http2(sidecar.config.app_protocol, &known, is_upgrade, is_stream || is_upload);
     let Evidence { http1, http2_uploads, .. } = known;
     // Each rare step is boxed, so that it does not enlarge every request's future.
     async move {

@@ -1,7 +1,8 @@
 //! Reads and discards the body of a probe's response. Closing with unread data
 //! resets the connection, and the app would log a broken pipe for every probe.
 
-use hyper::body::{Body, Incoming};
+use http_body::Body;
+use hyper::body::Incoming;
 use std::future::poll_fn;
 use std::pin::Pin;
 

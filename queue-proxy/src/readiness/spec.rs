@@ -15,7 +15,7 @@ pub struct Readiness {
     /// The probes, one for each container that has one. Without any, the pod is always ready.
     pub probes: Vec<Probe>,
     /// Whether HTTP probes try HTTP/2 first (`ENABLE_HTTP2_AUTO_DETECTION`).
-    pub detect_http2: bool,
+    pub(crate) detect_http2: bool,
 }
 
 /// One container's readiness probe.
@@ -51,7 +51,7 @@ pub enum Check {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Target {
     /// An IP address or a DNS name.
-    pub host: String,
+    pub(crate) host: String,
     pub port: u16,
 }
 
@@ -69,7 +69,7 @@ pub struct HttpGet {
 
 impl Target {
     /// Returns `host:port`, with an IPv6 address in brackets.
-    pub fn authority(&self) -> String {
+    pub(crate) fn authority(&self) -> String {
         let Target { host, port } = self;
         if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
     }
@@ -105,7 +105,7 @@ impl Readiness {
     ];
 
     /// Returns a readiness without probes, which is always ready.
-    pub fn none() -> Readiness {
+    pub(crate) fn none() -> Readiness {
         Readiness::default()
     }
 

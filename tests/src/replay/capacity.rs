@@ -5,7 +5,7 @@ use super::row::{Miss, Verdict, at, differs, list, located, part, parts, same};
 use model::compat::Compat;
 use policy::admission::pick::Rule;
 use policy::discovery::backends::{Backends, Destination};
-use policy::discovery::endpoints::{Place, Port, Seat, Subset};
+use policy::discovery::endpoints::{Place, Seat};
 use policy::sharding::assign::{Plan, Target, plan};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -49,7 +49,7 @@ pub(super) fn public_endpoints(row: &Value, mode: Compat) -> Verdict {
     let mut seat = Seat::new(own.into(), mode);
     let earlier: Vec<Value> = parts(&row["earlier"])?;
     for object in earlier.iter().chain([&row["subsets"]]) {
-        seat.observe(&subsets(object)?, &protocol, at(0));
+        seat.listed(serving(object, &protocol)?.iter().map(String::as_str), at(0));
     }
     let place = seat.place(at(0));
     same("place", self::place(row)?, place)?;
@@ -132,20 +132,13 @@ fn backends(step: &Value) -> Verdict<Backends> {
     Ok(if one_address { Backends::ClusterIp { address: address.into(), ready: pods } } else { Backends::Pods(pods) })
 }
 
-fn subsets(object: &Value) -> Verdict<Vec<Subset>> {
-    let subsets: Vec<Value> = parts(object)?;
-    subsets.iter().map(subset).collect()
-}
-
-fn subset(value: &Value) -> Verdict<Subset> {
-    let addresses = |value: &Value| -> Verdict<_> {
-        let texts: Vec<String> = parts(value)?;
-        Ok(texts.into_iter().map(Into::into).collect())
-    };
-    let mut ports = Vec::new();
-    let values: Vec<Value> = parts(&value["ports"])?;
-    for port in &values {
-        ports.push(Port { name: part::<String>(&port["name"])?.into(), number: part(&port["port"])? });
+/// The ready addresses of the subsets that have a port named `protocol`.
+fn serving(subsets: &Value, protocol: &str) -> Verdict<Vec<String>> {
+    let mut addresses = Vec::new();
+    for subset in parts::<Value>(subsets)? {
+        if parts::<Value>(&subset["ports"])?.iter().any(|port| port["name"] == protocol) {
+            addresses.extend(parts::<String>(&subset["ready"])?);
+        }
     }
-    Ok(Subset { ports, ready: addresses(&value["ready"])?, not_ready: addresses(&value["not_ready"])? })
+    Ok(addresses)
 }

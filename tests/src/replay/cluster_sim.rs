@@ -5,12 +5,10 @@ use super::{Options, Tally};
 use policy::hpa::ConditionKind;
 use serde_json::{Map, Value, json};
 use simulator::Simulation;
-use simulator::internal::Change;
-use simulator::model::{EventKind, HpaSync, STEPS};
-use simulator::scenario::Setup;
+use simulator::model::{Event, EventKind, HpaSync, STEPS};
+use simulator::scenario::Scenario;
 use std::io::{self, Write};
 use std::path::Path;
-use std::time::Duration;
 
 /// The only placement that the simulator's scheduler has.
 const PLACEMENT: &str = "most free cpu, ties to the lowest node number";
@@ -31,15 +29,15 @@ pub(super) fn drive(path: &Path, _: &Options, out: &mut dyn Write) -> io::Result
 
 fn judge(row: &Value) -> Verdict {
     same("placement", row["cluster"]["placement"].as_str().unwrap_or(PLACEMENT), PLACEMENT)?;
-    let scenario = Setup::parse(&scenario(row)?.to_string()).map_err(|error| Miss::Differs(error.into_message()))?;
-    let mut simulation = Simulation::of(scenario.clone().into());
+    let scenario = Scenario::parse(&scenario(row)?.to_string()).map_err(|error| Miss::Differs(error.into_message()))?;
+    let mut simulation = Simulation::new(scenario.clone().into());
     let mut syncs = Vec::new();
     for (second, load) in scenario.load.seconds.iter().enumerate() {
         (0..STEPS).for_each(|_| _ = simulation.step());
         let sync = simulation.last_sync().filter(|sync| sync.at.as_secs() == second as u64);
         syncs.extend(sync.map(|sync| sync_row(sync, load.offered * scenario.requests.cores)));
     }
-    let changes = simulation.changes().to_vec();
+    let changes = simulation.events().to_vec();
     let (last, outcome, expected) = (simulation.state(), simulation.finish(), &row["expect"]);
 
     for (expected, got) in list(&expected["syncs"])?.iter().zip(&syncs) {
@@ -135,12 +133,12 @@ fn fields(what: &str, expected: &Value, got: &Value) -> Verdict {
     Ok(())
 }
 
-fn event(expected: &Value, &(at, mut kind): &(Duration, Change)) -> Verdict {
+fn event(expected: &Value, &Event { at, mut kind }: &Event) -> Verdict {
     // The model's description leaves open whether this count includes pods that booting nodes will take.
-    if let Change::Kind(EventKind::NodesAdded { from, to, uncovered, .. }) = kind
+    if let EventKind::NodesAdded { from, to, uncovered, .. } = kind
         && expected["what"] != kind.to_string()
     {
-        kind = EventKind::NodesAdded { from, to, pending: uncovered, uncovered }.into();
+        kind = EventKind::NodesAdded { from, to, pending: uncovered, uncovered };
     }
     fields(&format!("event {expected}"), expected, &json!({"t": at.as_secs(), "what": kind.to_string()}))
 }

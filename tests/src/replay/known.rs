@@ -1,7 +1,6 @@
 //! Maps each vector file to its checker.
 
-use super::released::serverless_service;
-use super::row::Verdict;
+use super::row::{Miss, Verdict};
 use super::{
     Options, Tally, breaker, capacity, cases, cluster_sim, collection, config, decider_init, delay_window, forwarder,
     hash, hpa, http, lb, metric_status, pipeline, probe, reconcile, reporter, scale, scale_to_zero, sks, stat_server,
@@ -44,7 +43,7 @@ pub const JUDGED: &[(&str, &str, Judge)] = &[
     ("autoscaler", "reconcile.jsonl", reconcile::judge),
     ("autoscaler", "scale.jsonl", scale::judge),
     ("autoscaler", "scale_to_zero.jsonl", scale_to_zero::judge),
-    ("autoscaler", "sks.jsonl", serverless_service::judge),
+    ("autoscaler", "sks.jsonl", not_judged),
     ("autoscaler", "stat_server.jsonl", stat_server::judge),
     ("autoscaler", "weighted_coeff.jsonl", weighted_coeff::judge),
     ("autoscaler", "windows.jsonl", windows::judge),
@@ -54,6 +53,11 @@ pub const JUDGED: &[(&str, &str, Judge)] = &[
     ("hpa", "d-multi-metric.jsonl", hpa::several_metrics),
     ("hpa", "e-conditions.jsonl", hpa::syncs),
 ];
+
+/// Knative's own controller reconciles ServerlessServices, so no program of ours has this behaviour.
+fn not_judged(_: &Value, _: Compat) -> Verdict {
+    Err(Miss::NotJudged)
+}
 
 /// The judge of a file, if there is one.
 pub fn judge(folder: &str, file: &str) -> Option<Judge> {

@@ -35,7 +35,6 @@ mod options;
 mod pipeline;
 mod probe;
 mod reconcile;
-mod released;
 mod reporter;
 pub mod row;
 mod scale;

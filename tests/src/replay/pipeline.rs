@@ -7,7 +7,6 @@ use model::compat::Compat;
 use model::revision::{Aggregation, ScaleSpec, WindowSpec};
 use model::stat::Stat;
 use policy::load::collect::{Collection, Load, Silence};
-use policy::scaling::limit::Overrides;
 use policy::scaling::scale::{Memory, Observed, Ready, decide};
 use serde_json::Value;
 
@@ -79,7 +78,7 @@ impl Pipeline {
         let load = self.collection.load(self.spec.metric, now);
         same_load(&event[3], &event[4], load, self.windows.aggregation)?;
         let seen = Observed::new(load, Ready::Pods(part(&event[2])?));
-        let result = decide(&self.spec, &seen, &Overrides::NONE, &mut self.memory, now);
+        let result = decide(&self.spec, &seen, None, &mut self.memory, now);
         same_decision(&event[5], &event[6], &event[7], &result)?;
         same("panic mode", int(&event[8])? != 0, self.memory.panic_since().is_some())
     }

@@ -1,7 +1,7 @@
 //! Reading rows, and comparing outcomes with what they record.
 
 use model::moment::Moment;
-use model::world::Path;
+use model::service::Path;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::fmt::Debug;

@@ -4,7 +4,6 @@ use super::row::{Verdict, at, differs, float, int, list, located, part, same, ti
 use super::spec::scale_spec;
 use model::compat::Compat;
 use policy::load::collect::Load;
-use policy::scaling::limit::Overrides;
 use policy::scaling::scale::{Decision, Memory, Observed, Ready, Undecided, decide};
 use serde_json::Value;
 
@@ -19,7 +18,7 @@ pub(super) fn judge(row: &Value, mode: Compat) -> Verdict {
             continue;
         }
         let seen = Observed::new(load(step)?, pods(&step[3])?);
-        let result = decide(&spec, &seen, &Overrides::NONE, &mut memory, time(&step[0])?);
+        let result = decide(&spec, &seen, None, &mut memory, time(&step[0])?);
         located(|| format!("step {number} {step}"), compare(step, &result, &memory))?;
     }
     Ok(())

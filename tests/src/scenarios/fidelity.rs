@@ -5,7 +5,7 @@ use crate::support::local::client::Request;
 use crate::support::local::{Instance, TestApp};
 use anyhow::anyhow;
 use simulator::Simulation;
-use simulator::scenario::Setup;
+use simulator::scenario::Scenario;
 use std::net::SocketAddr;
 use std::time::{Duration, SystemTime};
 use tokio::task::JoinSet;
@@ -70,8 +70,9 @@ async fn compare(shape: &'static str, load: &str, Size { window, .. }: Size) -> 
         window * 6,
         settings.each_ref().map(|(key, value)| format!("{key}: {value}\n")).concat(),
     );
-    let scenario = Setup::parse(&yaml).map_err(|error| anyhow!(error.into_message()))?;
-    let simulated = Simulation::of(scenario.clone().into()).finish().timeline.iter().map(|state| state.ready).collect();
+    let scenario = Scenario::parse(&yaml).map_err(|error| anyhow!(error.into_message()))?;
+    let simulated =
+        Simulation::new(scenario.clone().into()).finish().timeline.iter().map(|state| state.ready).collect();
 
     let app = TestApp::new(&format!("--open-after {START_MILLIS} --work {REQUEST_MILLIS}"))?;
     let instance =

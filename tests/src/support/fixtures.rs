@@ -3,9 +3,8 @@
 use super::NEVER;
 use model::moment::Moment;
 use model::revision::{Aggregation, Bounds, RevisionId, ScaleSpec, Timeouts, WindowSpec};
-use model::service::{Pod, PodState, ServiceSpec, ServiceView, Snapshot};
+use model::service::{Pod, PodState, Routes, ServiceSpec, ServiceView, Snapshot};
 use model::stat::{Stat, StatBatch};
-use model::world::Routes;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! A host for the file platform: it reads the order file, starts and stops pods, and writes the snapshot file.
 
 use super::{PlatformFiles, Process, SidecarProcess, Variables, snapshot_text, testapp, write_atomically};
-use model::world::Path;
+use model::service::Path;
 use snapshot_file::orders::read_orders;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};

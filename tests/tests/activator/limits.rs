@@ -1,8 +1,7 @@
 //! Queue limits and timeouts, and the response that each produces.
 
 use model::compat::Compat;
-use model::service::PodState;
-use model::world::{Path, StartFailure, StartFailureKind};
+use model::service::{Path, PodState, StartFailure, StartFailureKind};
 use runtime::net::fds::Budget;
 use std::time::Duration;
 use tests::support::wire::frames;
@@ -18,7 +17,7 @@ const STEP: Duration = Duration::from_millis(600);
 
 /// An app that takes two steps to respond; its sidecar's first-byte timeout is three.
 async fn slow_pod(compat: Compat) -> TestSidecar {
-    TestSidecar::with(App::slow(2 * STEP).await.address, 1, |config, _| {
+    TestSidecar::with(App::slow(2 * STEP).await.address, 1, |config| {
         config.timeouts.response_start = Some(3 * STEP);
         config.compat = compat;
     })

@@ -11,7 +11,6 @@ mod internal_tls;
 mod limits;
 mod pods;
 mod program;
-mod released;
 mod requests;
 mod smuggling;
 mod stats_websocket;

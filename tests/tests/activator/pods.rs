@@ -3,8 +3,7 @@
 use activator::Cluster;
 use model::compat::Compat;
 use model::revision::RevisionId;
-use model::service::{Pod, PodState, ServiceView, Snapshot};
-use model::world::Path;
+use model::service::{Path, Pod, PodState, ServiceView, Snapshot};
 use policy::discovery::mesh::MeshMode;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;

@@ -1,8 +1,7 @@
 //! The activator's request path over real sockets: snapshots in, real sidecars
 //! and apps behind it.
 
-use model::service::PodState;
-use model::world::{Path, StartFailure, StartFailureKind};
+use model::service::{Path, PodState, StartFailure, StartFailureKind};
 use std::time::Duration;
 use tests::support::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

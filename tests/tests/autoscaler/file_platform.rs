@@ -53,7 +53,7 @@ impl Follower {
     async fn start(path: &Path) -> Follower {
         let (followed, _routes) = follow(Source { path: path.to_owned(), now: clock::now }, std::future::pending());
         let activator = TestActivator::empty(Budget::unlimited(), |_| {}).await;
-        let mut world = followed.world.clone();
+        let mut world = followed.latest.clone();
         let first = timeout(TIMEOUT, world.wait_for(|world| world.version > 0)).await.unwrap().unwrap().clone();
         activator.apply(Snapshot::clone(&first)).await;
         let address = activator.address;
@@ -63,7 +63,7 @@ impl Follower {
                 activator.apply(snapshot).await;
             }
         });
-        Follower { address, world: followed.world, health: followed.health }
+        Follower { address, world: followed.latest, health: followed.health }
     }
 }
 

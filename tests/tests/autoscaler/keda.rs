@@ -1,6 +1,6 @@
 //! KEDA's external scaler, called by Python's grpcio, with a real activator that holds requests.
 
-use autoscaler::scaler::task::{self, Links};
+use autoscaler::Links;
 use autoscaler::{Autoscaler, Config, keda};
 use model::service::Order;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
@@ -110,7 +110,7 @@ async fn a_request_at_zero_is_pushed_before_the_stream_looks_again() {
     let address = listener.local_addr().unwrap();
     let settings = keda::Settings { tls: None, streams_max: 1 };
     tokio::spawn(keda::server::serve(listener, autoscaler.clone(), world.clone(), settings, Shutdown::new()));
-    tokio::spawn(task::run(autoscaler, Links { snapshots: world, orders, stats: Some(stats) }, Shutdown::new()));
+    tokio::spawn(autoscaler::run(autoscaler, Links { snapshots: world, orders, stats: Some(stats) }, Shutdown::new()));
 
     let mut call = h2c::request("POST", "/externalscaler.ExternalScaler/StreamIsActive");
     call.headers_mut().insert("content-type", "application/grpc".parse().unwrap());

@@ -5,7 +5,6 @@ mod hung_activator;
 mod keda;
 mod program;
 mod record;
-mod released;
 mod scrape;
 mod state;
 mod stats_grpc;

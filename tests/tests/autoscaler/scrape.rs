@@ -1,13 +1,12 @@
 //! Scraped and pushed pod stats.
 
-use autoscaler::scaler::task::{self, Links};
+use autoscaler::Links;
 use autoscaler::stats::scrape::{self, Settings};
 use autoscaler::{Autoscaler, Config};
 use model::compat::Compat;
 use model::revision::{Aggregation, Bounds, ScaleSpec, Timeouts, WindowSpec};
-use model::service::{Order, Pod, ServiceSpec, ServiceView, Snapshot};
+use model::service::{Order, Path, Pod, ServiceSpec, ServiceView, Snapshot};
 use model::stat::StatBatch;
-use model::world::Path;
 use runtime::clock;
 use runtime::net::fds::Budget;
 use runtime::shutdown::Shutdown;
@@ -79,7 +78,7 @@ async fn mixed(compat: Compat) -> Vec<f64> {
     let autoscaler = Autoscaler::new(Config { compat, tick, after_reports, ..Config::default() });
     let shutdown = Shutdown::new();
     let links = Links { snapshots: world, orders, stats: Some(stats) };
-    tokio::spawn(task::run(autoscaler.clone(), links, shutdown.clone()));
+    tokio::spawn(autoscaler::run(autoscaler.clone(), links, shutdown.clone()));
     let settings = Settings { port, ..Settings::new(compat) };
     tokio::spawn(scrape::run(autoscaler.clone(), settings, Budget::unlimited(), shutdown.clone()));
     until("the first decision", || stable(&autoscaler).is_some()).await;

@@ -2,7 +2,7 @@
 
 use autoscaler::scaler::state;
 use http_proxy::protocol::grpc::{Call, CallError, unary};
-use model::world::Path;
+use model::service::Path;
 use policy::scaling::active::{Active, Activity};
 use policy::scaling::decider::Status;
 use policy::scaling::saved::{Saved, SavedLoad};

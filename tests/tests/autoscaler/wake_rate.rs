@@ -1,6 +1,6 @@
 //! Scaling from zero on the requests-per-second metric.
 
-use autoscaler::scaler::task::{self, Links};
+use autoscaler::Links;
 use autoscaler::{Autoscaler, Config};
 use model::revision::Metric;
 use model::service::{Order, Snapshot};
@@ -82,7 +82,7 @@ async fn the_first_request_after_idle_windows_wakes_at_once_each_time() {
     let (orders, given) = mpsc::channel(16);
     let (want, mut wanted) = watch::channel(0);
     let (sink, stats) = stats::link();
-    tokio::spawn(task::run(
+    tokio::spawn(autoscaler::run(
         Autoscaler::new(Config::default()),
         Links { snapshots: world, orders, stats: Some(stats) },
         Shutdown::new(),

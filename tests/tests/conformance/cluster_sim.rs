@@ -46,7 +46,8 @@ fn any_changed_expectation_fails() {
 fn the_five_examples_are_the_five_demos() {
     for name in ["1-tolerance", "2-double", "3-pending", "4-dip", "5-drop"] {
         let path = format!("{}/../deploy/examples/simulator/{name}.yaml", env!("CARGO_MANIFEST_DIR"));
-        let summary = simulator::internal::run(&fs::read_to_string(path).unwrap()).unwrap().summary;
+        let scenario = simulator::Scenario::parse(&fs::read_to_string(path).unwrap()).unwrap();
+        let summary = simulator::Simulation::new(scenario.into()).finish().summary;
         let totals = &vector(&format!("demo-{name}"))["expect"]["totals"];
         assert_eq!(Some(summary.ready_pod_seconds), totals["ready_pod_seconds"].as_f64(), "{name}");
         assert_eq!(summary.ready_node_seconds, totals["ready_node_seconds"].as_f64(), "{name}");

@@ -12,7 +12,7 @@ use knative::pods::Counts;
 use knative::sks::{self, Protocol, ServerlessService, SksSpec, SksStatus};
 use model::compat::Compat;
 use model::moment::Moment;
-use model::world::Path as Way;
+use model::service::Path as Way;
 use policy::scaling::decider::Status;
 use policy::scaling::zero::Target;
 use serde_json::Value;
@@ -46,11 +46,6 @@ fn steps() -> Vec<Step> {
 }
 
 impl Step {
-    fn object(&self, kind: &str, name: &str) -> &Value {
-        let is = |object: &&Value| object["kind"] == kind && object["metadata"]["name"] == name;
-        self.objects.iter().find(is).unwrap_or_else(|| panic!("{}: no {kind} {name}", self.name))
-    }
-
     fn only(&self, kind: &str) -> &Value {
         self.objects.iter().find(|object| object["kind"] == kind).unwrap()
     }
@@ -259,37 +254,4 @@ fn a_bucket_is_announced_as_it_was_there() {
         announced += 1;
     }
     assert_eq!(announced, 2);
-}
-
-mod released {
-    use super::*;
-
-    #[test]
-    fn services_and_endpoints_are_those_that_were_there() {
-        for step in &our_steps() {
-            let sks = step.sks();
-            let private = step.object("Service", &sks.status.private_service_name);
-            let selector = serde_json::from_value(private["spec"]["selector"].clone()).unwrap();
-            let seen = sks::Seen {
-                sks: &sks,
-                selector: &selector,
-                private_service: None,
-                public_service: None,
-                private_endpoints: Some(&[]),
-                public_endpoints: None,
-                activator_endpoints: Some(&[]),
-            };
-            let outcome = sks::reconcile(&seen, NOW);
-            assert_eq!(outcome.writes.len(), 3, "{}", step.name);
-            for write in &outcome.writes {
-                let made = comparable(write.body(&sks));
-                let name = made["metadata"]["name"].as_str().unwrap();
-                let there = step.object(made["kind"].as_str().unwrap(), name);
-                assert_eq!(made["metadata"], comparable(there.clone())["metadata"], "{}: {name}", step.name);
-                for key in ["ports", "selector"] {
-                    assert_eq!(made["spec"].get(key), there["spec"].get(key), "{}: {name}: {key}", step.name);
-                }
-            }
-        }
-    }
 }

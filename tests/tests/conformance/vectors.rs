@@ -117,8 +117,8 @@ const FILES: &[(&str, &str, usize, usize, &[Break])] = &[
     (
         "autoscaler",
         "config.jsonl",
-        350,
-        0,
+        340,
+        10,
         &[
             of("config", "/values/max-scale-up-rate"),
             of("config", "/values/stable-window-ns"),
@@ -133,9 +133,6 @@ const FILES: &[(&str, &str, usize, usize, &[Break])] = &[
             of("resolve", "/metric_spec/algorithm"),
             of("resolve", "/bounds/1"),
             of("resolve", "/class"),
-            of("hpa", "/max"),
-            of("hpa", "/metrics/0/average_utilization"),
-            of("hpa", "/stabilization_up_down_s/0"),
         ],
     ),
     (
@@ -204,23 +201,7 @@ const FILES: &[(&str, &str, usize, usize, &[Break])] = &[
         0,
         &[any("/out/want"), any("/out/requeue_after_ms/0"), any("/out/probe_calls")],
     ),
-    (
-        "autoscaler",
-        "sks.jsonl",
-        23,
-        0,
-        &[
-            any("/out/writes/0"),
-            any("/out/error"),
-            any("/out/public_endpoints/0/ready/0"),
-            any("/out/public_endpoints/0/not_ready/0"),
-            any("/out/public_endpoints/0/ports/0"),
-            any("/out/status/conditions/0/status"),
-            any("/out/status/conditions/0/severity"),
-            any("/out/status/private_service"),
-            any("/exists/public_endpoints_owned"),
-        ],
-    ),
+    ("autoscaler", "sks.jsonl", 0, 23, &[]),
     (
         "autoscaler",
         "stat_server.jsonl",

@@ -65,10 +65,10 @@ async fn app() -> SocketAddr {
 }
 
 async fn sidecar(limit: u32, timeout: Option<Duration>, total: Duration) -> SocketAddr {
-    let change = |config: &mut queue_proxy::Config, options: &mut queue_proxy::Options| {
+    let change = |config: &mut queue_proxy::Config| {
         config.timeouts.total = total;
-        options.app_protocol = AppProtocol::Http1;
-        options.client_timeouts = ClientTimeouts { body: timeout, send: timeout };
+        config.app_protocol = AppProtocol::Http1;
+        config.client_timeouts = ClientTimeouts { body: timeout, send: timeout };
     };
     TestSidecar::with(app().await, limit, change).await.address
 }
@@ -243,7 +243,7 @@ async fn a_slow_or_broken_upload_ejects_no_pod() {
 
 #[tokio::test]
 async fn upload_progress_restarts_the_idle_timeout() {
-    let pod = TestSidecar::with(app().await, 0, |config, _| config.timeouts.idle = Some(STALL)).await.address;
+    let pod = TestSidecar::with(app().await, 0, |config| config.timeouts.idle = Some(STALL)).await.address;
     let file =
         File { revisions: vec![revision("r", "fallback: true, timeouts: {idle: 5s}", &[pod])], ..File::default() };
     let ingress = Ingress::start(&file, &[]).await;

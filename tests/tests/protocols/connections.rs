@@ -55,7 +55,7 @@ async fn idle_connections_starve_neither_requests_nor_probes() {
     let app = serial_app(usize::MAX, OK);
     let probe = format!(r#"{{"httpGet":{{"port":{}}},"periodSeconds":1,"timeoutSeconds":3600}}"#, app.port());
     let readiness = Readiness::parse(&probe, false, app, Compat::Better).unwrap();
-    let proxies = Proxies::with(app, |config, _| config.readiness = readiness).await;
+    let proxies = Proxies::with(app, |config| config.readiness = readiness).await;
     for entry in proxies.entries() {
         Client::Http1.expect_all(entry, 10, 1, "ok").await;
         // The pooled connection becomes too old to be trusted with a POST.
@@ -112,7 +112,7 @@ async fn a_websocket_that_times_out_gets_a_close_frame() {
     .await;
     let limit = Some(Duration::from_secs(2));
     for limits in [(limit, None), (None, limit)] {
-        let proxies = Proxies::with(app, |config, _| (config.timeouts.upgrade, config.timeouts.idle) = limits).await;
+        let proxies = Proxies::with(app, |config| (config.timeouts.upgrade, config.timeouts.idle) = limits).await;
         let mut client = send(proxies.activator.address, &format!("GET / HTTP/1.1\r\nhost: a\r\n{UPGRADE}")).await;
         assert!(read_head(&mut client).await.starts_with("HTTP/1.1 101"));
         let mut frames = Vec::new();
@@ -130,7 +130,7 @@ async fn with_hold_slot_the_app_does_not_see_a_disconnect() {
         std::future::ready(())
     })
     .await;
-    let sidecar = TestSidecar::with(app, 1, |_, options| options.hold_slot = true).await;
+    let sidecar = TestSidecar::with(app, 1, |config| config.hold_slot = true).await;
     let free_slots = async |wait_ms| {
         let header = http_proxy::message::headers::AWAIT_SLOT;
         let probe = format!(

@@ -87,7 +87,7 @@ async fn the_first_requests_of_every_client_reach_every_app() {
 async fn the_setting_overrides_the_version_of_the_client() {
     let app = Upstream::Both.start(Duration::ZERO, |call| format!("{:?}", call.version)).await;
     for (setting, version) in [("http1", "HTTP/1.1"), ("h2c", "HTTP/2.0")] {
-        let proxies = Proxies::with(app, |_, options| options.app_protocol = setting.parse().unwrap()).await;
+        let proxies = Proxies::with(app, |config| config.app_protocol = setting.parse().unwrap()).await;
         for client in CLIENTS {
             client.expect_all(proxies.activator.address, 2, 3, version).await;
         }
@@ -98,7 +98,7 @@ async fn the_setting_overrides_the_version_of_the_client() {
 async fn a_wrong_setting_fails_instead_of_waiting() {
     for (app, setting) in [(Upstream::Http1, AppProtocol::H2c), (Upstream::Http2, AppProtocol::Http1)] {
         let app = app.start(Duration::ZERO, |_| String::new()).await;
-        let proxies = Proxies::with(app, |_, options| options.app_protocol = setting).await;
+        let proxies = Proxies::with(app, |config| config.app_protocol = setting).await;
         assert_eq!(Client::Http1.post(proxies.activator.address, 3).await.unwrap().0, 502);
     }
 }

@@ -147,7 +147,7 @@ async fn the_app_may_switch_only_to_a_protocol_that_it_was_offered() {
 
 #[tokio::test]
 async fn our_own_responses_to_head_have_no_body() {
-    let sidecar = Proxies::with(closed_address(), |config, _| config.connect_retry = Default::default()).await;
+    let sidecar = Proxies::with(closed_address(), |config| config.connect_retry = Default::default()).await;
     let activator = TestActivator::with(0, |config| config.held_per_revision_max = 0).await;
     for to in [sidecar.sidecar.address, activator.address] {
         // The `h2` client fails a response to HEAD that has data.

@@ -137,9 +137,9 @@ async fn send(to: SocketAddr, request: &Generated, cut: usize, http2: bool, rand
 async fn check(seed: u64, http2: bool, protocol: AppProtocol) {
     let (mut random, app) = (Rng::with_seed(seed), Recorder::start(protocol).await);
     let proxies = app.proxies().await;
-    let limited = crate::support::Proxies::with(app.address, |config, options| {
+    let limited = crate::support::Proxies::with(app.address, |config| {
         config.limit_to(1);
-        options.app_protocol = protocol;
+        config.app_protocol = protocol;
     })
     .await;
     let queueing = TestActivator::start(1).await;

@@ -36,9 +36,9 @@ async fn a_login_stays_with_its_client_and_ends_with_it() {
     for compat in [Compat::Better, Compat::Strict] {
         for protocol in [AppProtocol::Auto, AppProtocol::H2c] {
             let logins = Arc::new(Counter::default());
-            let proxies = Proxies::with(app(logins.clone()).await, |config, options| {
+            let proxies = Proxies::with(app(logins.clone()).await, |config| {
                 config.compat = compat;
-                options.app_protocol = protocol;
+                config.app_protocol = protocol;
             });
             let proxies = proxies.await;
             for entry in proxies.entries() {

@@ -83,7 +83,7 @@ async fn early_hints_reach_clients_of_both_versions() {
 async fn an_http2_client_gets_one_continue() {
     let app = dual::app(|call| async { Reply::ok(call.body) }).await;
     for protocol in ["http1", "h2c"] {
-        let proxies = Proxies::with(app, |_, options| options.app_protocol = protocol.parse().unwrap()).await;
+        let proxies = Proxies::with(app, |config| config.app_protocol = protocol.parse().unwrap()).await;
         for entry in proxies.entries() {
             let mut client = Peer::client(entry).await;
             client.head(1, 0, &[POST, &[("expect", "100-continue"), ("content-length", "2")]].concat()).await;

@@ -16,7 +16,7 @@ fn refuse(stream: u32) -> Vec<u8> {
 }
 
 async fn proxies(app: impl Future<Output = std::net::SocketAddr>) -> Proxies {
-    Proxies::with(app.await, |_, options| options.app_protocol = http_proxy::client::AppProtocol::H2c).await
+    Proxies::with(app.await, |config| config.app_protocol = http_proxy::client::AppProtocol::H2c).await
 }
 
 #[tokio::test(start_paused = true)]

@@ -107,7 +107,7 @@ async fn an_activators_drain_ends_its_endless_streams_and_lets_the_response_to_a
 #[tokio::test]
 async fn a_quiet_stream_ends_with_unavailable_at_the_idle_timeout() {
     let (app, _process) = streamapp::spawn();
-    let proxies = Proxies::with(app, |config, _| config.timeouts.idle = Some(Duration::from_secs(3))).await;
+    let proxies = Proxies::with(app, |config| config.timeouts.idle = Some(Duration::from_secs(3))).await;
     let calls = proxies.entries().into_iter().flat_map(|entry| {
         CALLS.map(|(version, media_type)| async move {
             let body = open(&Channel::new(entry, version), "/quiet", media_type).await;

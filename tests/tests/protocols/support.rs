@@ -7,7 +7,7 @@ use http_proxy::client::AppProtocol;
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use queue_proxy::{Config, Options};
+use queue_proxy::Config;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use tests::support::wire::frames::{self, ACK, END_STREAM, Frame, PREFACE, fields, frame, kind};
@@ -25,10 +25,10 @@ pub(crate) struct Proxies {
 
 impl Proxies {
     pub(crate) async fn start(app: SocketAddr) -> Proxies {
-        Proxies::with(app, |_, _| {}).await
+        Proxies::with(app, |_| {}).await
     }
 
-    pub(crate) async fn with(app: SocketAddr, change: impl FnOnce(&mut Config, &mut Options)) -> Proxies {
+    pub(crate) async fn with(app: SocketAddr, change: impl FnOnce(&mut Config)) -> Proxies {
         let (sidecar, activator) = (TestSidecar::with(app, 0, change).await, TestActivator::start(0).await);
         activator.ready(&[("pod", sidecar.address)]).await;
         Proxies { sidecar, activator }
@@ -133,7 +133,7 @@ impl Recorder {
     }
 
     pub(crate) async fn proxies(&self) -> Proxies {
-        Proxies::with(self.address, |_, options| options.app_protocol = self.protocol).await
+        Proxies::with(self.address, |config| config.app_protocol = self.protocol).await
     }
 
     /// The requests since the last call.

@@ -64,7 +64,7 @@ async fn it_reaches_an_http1_app_while_its_client_does_not_read_the_response() {
             }
         }
     });
-    let proxies = Proxies::with(app.await, |_, options| options.app_protocol = AppProtocol::Http1).await;
+    let proxies = Proxies::with(app.await, |config| config.app_protocol = AppProtocol::Http1).await;
     let (response, mut body) = begin(&h2c::Client::open(proxies.sidecar.address).await.unwrap(), "/").await;
     let mut response = response.await.unwrap().into_body();
     // The client's window stays closed, because it releases none of this.
@@ -228,7 +228,7 @@ async fn app_that_accepts_slowly(pause: Duration, connections_max: usize) -> Soc
 
 /// Begins `count` gRPC uploads at once. Returns the number of connections on which they reach the app.
 async fn connections_of_uploads(app: SocketAddr, count: usize) -> usize {
-    let proxies = Proxies::with(app, |_, options| options.app_protocol = AppProtocol::H2c).await;
+    let proxies = Proxies::with(app, |config| config.app_protocol = AppProtocol::H2c).await;
     let client = h2c::Client::open(proxies.sidecar.address).await.unwrap();
     let upload = async || {
         let mut request = h2c::request("POST", "/");

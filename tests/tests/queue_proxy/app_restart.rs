@@ -38,13 +38,13 @@ async fn connecting_to_the_app_is_retried_for_the_configured_time() {
 #[tokio::test(start_paused = true)]
 async fn connecting_to_the_app_ends_with_the_configured_time() {
     pace_clock();
-    let off = TestSidecar::with(closed_address(), 0, |config, _| config.connect_retry = Duration::ZERO).await;
+    let off = TestSidecar::with(closed_address(), 0, |config| config.connect_retry = Duration::ZERO).await;
     let began = Instant::now();
     assert_eq!(h1::fetch(off.address, GET.as_bytes()).await.unwrap().status, 502);
     assert!(began.elapsed() < Duration::from_millis(300), "{:?}", began.elapsed());
 
     let retry = Duration::from_millis(500);
-    let sidecar = TestSidecar::with(closed_address(), 0, |config, _| config.connect_retry = retry).await;
+    let sidecar = TestSidecar::with(closed_address(), 0, |config| config.connect_retry = retry).await;
     let client = h2c::Client::open(sidecar.address).await.unwrap();
     let began = Instant::now();
     let (http1, http2) =
@@ -82,11 +82,11 @@ async fn the_exit_of_the_app_ends_a_connection_attempt() {
     for hold_slot in [false, true] {
         let exited = CancellationToken::new();
         let activity = Arc::new(Activity::default());
-        let sidecar = TestSidecar::with(closed_address(), 0, |config, options| {
+        let sidecar = TestSidecar::with(closed_address(), 0, |config| {
             config.connect_retry = NEVER;
-            options.hold_slot = hold_slot;
-            options.activity = Some(activity.clone());
-            options.app_exited = Some(exited.clone());
+            config.hold_slot = hold_slot;
+            config.activity = Some(activity.clone());
+            config.app_exited = Some(exited.clone());
         })
         .await;
         let exits = async {
@@ -102,7 +102,7 @@ async fn the_exit_of_the_app_ends_a_connection_attempt() {
 async fn after_the_exit_of_the_app_only_a_request_that_it_has_not_seen_is_handed_back() {
     let app = App::gated().await;
     let exited = CancellationToken::new();
-    let sidecar = TestSidecar::with(app.address, 0, |_, options| options.app_exited = Some(exited.clone())).await;
+    let sidecar = TestSidecar::with(app.address, 0, |config| config.app_exited = Some(exited.clone())).await;
     let offer = "POST / HTTP/1.1\r\nhost: a\r\nx-zeroscale-offer: 0011223344556677\r\ncontent-length: 2\r\n\r\nhi";
     let exits = async {
         until("the app has the first request", || app.in_flight() == 1).await;

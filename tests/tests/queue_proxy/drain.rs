@@ -236,7 +236,7 @@ async fn requests_that_arrived_before_the_close_are_served() {
     pace_clock();
     let quiet = Duration::from_secs(2);
     let rules = policy::sidecar::drain::Rules::new(model::compat::Compat::Better, Some(quiet), None);
-    let sidecar = TestSidecar::with(App::start().await.address, 0, |config, _| config.drain = rules).await;
+    let sidecar = TestSidecar::with(App::start().await.address, 0, |config| config.drain = rules).await;
     let mut kept = Vec::new();
     for _ in 0..8 {
         let mut stream = send(sidecar.address, GET).await;

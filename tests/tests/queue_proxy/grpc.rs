@@ -115,7 +115,7 @@ fn a_timeout_is_deadline_exceeded_and_a_dead_app_is_unavailable() {
 async fn a_stream_that_is_cut_does_not_look_whole() {
     pace_clock();
     let Some(app) = RealApp::grpc() else { return };
-    let sidecar = TestSidecar::with(app.address, 0, |config, _| config.timeouts.total = Duration::from_secs(1)).await;
+    let sidecar = TestSidecar::with(app.address, 0, |config| config.timeouts.total = Duration::from_secs(1)).await;
     let client = Arc::new(client(sidecar.address, "stream_until_cut"));
     let running = client.clone();
     // Paused time stands still during a blocking task, so the timeout cannot overtake the client or the app.

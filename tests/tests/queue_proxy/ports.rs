@@ -14,7 +14,7 @@ async fn with_stats_port(app: &App, compat: Compat) -> (TestSidecar, SocketAddr)
     let port = listener.local_addr().unwrap();
     let sidecar = TestSidecar::with_ports(
         app.address,
-        |config, _| config.compat = compat,
+        |config| config.compat = compat,
         |sockets| sockets.autometric = Some(listener),
     );
     (sidecar.await, port)

@@ -230,7 +230,7 @@ async fn shutdown_does_not_wait_for_the_timeout_of_a_call() {
     seen.hangs.store(true, Ordering::SeqCst);
     let hanging = Receiver::start("127.0.0.1:0", &seen);
     let receiver = Some(hanging.address.into());
-    let sidecar = TestSidecar::with(closed_address(), 0, |config, _| config.stats_push = receiver).await;
+    let sidecar = TestSidecar::with(closed_address(), 0, |config| config.stats_push = receiver).await;
     until("the call hangs", || seen.count() > 0).await;
     sidecar.shutdown.drain();
     timeout(Duration::from_millis(100), sidecar.ended).await.expect("it leaves the call behind").unwrap();

@@ -98,7 +98,7 @@ async fn a_timeout_gives_504_before_the_response_starts_and_aborts_it_after() {
         std::future::pending().await
     })
     .await;
-    let running = TestSidecar::with(app, 1, |config, _| config.timeouts.total = Duration::from_millis(300)).await;
+    let running = TestSidecar::with(app, 1, |config| config.timeouts.total = Duration::from_millis(300)).await;
     let mut silent = send(running.address, GET).await;
     let response = read_until(&mut silent, "timeout").await;
     assert!(response.starts_with("HTTP/1.1 504") && response.contains("total_timeout"), "{response}");
@@ -126,7 +126,7 @@ async fn a_client_that_stops_reading_loses_its_slot_at_the_timeout() {
         while stream.write_all(&block).await.is_ok() {}
     })
     .await;
-    let running = TestSidecar::with(app, 1, |config, _| config.timeouts.total = Duration::from_secs(2)).await;
+    let running = TestSidecar::with(app, 1, |config| config.timeouts.total = Duration::from_secs(2)).await;
     let stalled = send(running.address, GET).await;
     // Waiting counts towards the next request's own timeout, which must end well after this one's.
     sleep(Duration::from_secs(1)).await;

@@ -120,7 +120,7 @@ async fn unfinished_handshakes_do_not_delay_shutdown() {
     let port = listener.local_addr().unwrap();
     let app = App::start().await.address;
     let sidecar =
-        TestSidecar::with_ports(app, |_, _| {}, |sockets| sockets.serving_tls = Some((listener, acceptor))).await;
+        TestSidecar::with_ports(app, |_| {}, |sockets| sockets.serving_tls = Some((listener, acceptor))).await;
     let _silent = TcpStream::connect(port).await.unwrap();
     let mut half = TcpStream::connect(port).await.unwrap();
     half.write_all(b"\x16\x03\x01\x02\x00\x01").await.unwrap();

@@ -148,7 +148,7 @@ async fn a_half_closed_tunnel_goes_on_the_other_way() {
 #[tokio::test(start_paused = true)]
 async fn the_idle_timeout_closes_a_websocket_and_any_frame_restarts_it() {
     pace_clock();
-    let sidecar = TestSidecar::with(app().await, 0, |config, _| {
+    let sidecar = TestSidecar::with(app().await, 0, |config| {
         config.timeouts.idle = Some(Duration::from_secs(1));
         config.timeouts.response_start = Some(Duration::from_secs(1));
     })
@@ -168,7 +168,7 @@ async fn the_idle_timeout_closes_a_websocket_and_any_frame_restarts_it() {
 #[tokio::test(start_paused = true)]
 async fn a_websocket_has_the_upgrade_timeout_instead_of_the_request_timeout() {
     pace_clock();
-    let sidecar = TestSidecar::with(app().await, 0, |config, _| {
+    let sidecar = TestSidecar::with(app().await, 0, |config| {
         config.timeouts.total = Duration::from_secs(1);
         config.timeouts.upgrade = Some(Duration::from_secs(2));
     })
@@ -184,7 +184,7 @@ async fn a_websocket_has_the_upgrade_timeout_instead_of_the_request_timeout() {
 
 #[tokio::test]
 async fn at_the_end_of_the_pod_a_socket_is_closed_with_going_away() {
-    let sidecar = TestSidecar::with(app().await, 0, |config, _| {
+    let sidecar = TestSidecar::with(app().await, 0, |config| {
         config.drain = Rules::new(Compat::Better, Some(Duration::from_millis(200)), None);
         config.tunnel_timeout = Duration::from_millis(800);
     })

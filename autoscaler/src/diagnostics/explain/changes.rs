@@ -22,29 +22,6 @@ pub struct Changes {
     pub(super) signals: SignalChanges,
 }
 
-/// Some of the keys that [`Changes::set`] accepts. The list is part of the released API, so it does not grow.
-pub const KEYS: [&str; 19] = [
-    "target",
-    "total",
-    "container-concurrency",
-    "metric",
-    "stable-window",
-    "panic-window-percentage",
-    "panic-threshold-percentage",
-    "max-scale-up-rate",
-    "max-scale-down-rate",
-    "scale-down-delay",
-    "target-burst-capacity",
-    "initial-scale",
-    "activation-scale",
-    "min-scale",
-    "max-scale",
-    "enable-scale-to-zero",
-    "scale-to-zero-grace-period",
-    "scale-to-zero-pod-retention-period",
-    "progress-deadline",
-];
-
 impl Changes {
     /// Adds a `KEY=VALUE` override. Names and ranges are Knative's.
     ///
@@ -86,7 +63,6 @@ impl Changes {
     }
 
     /// Returns the recorded settings with the overrides applied.
-    #[doc(hidden)]
     pub fn spec(&self, recorded: &ServiceSpec) -> ServiceSpec {
         let mut spec = settings::change(recorded, &self.service);
         if let Some(target) = &self.target {
@@ -135,7 +111,11 @@ mod tests {
 
     #[test]
     fn every_key_is_accepted_and_errors_name_the_key() {
-        for key in KEYS {
+        let keys = "target total container-concurrency metric stable-window panic-window-percentage
+            panic-threshold-percentage max-scale-up-rate max-scale-down-rate scale-down-delay target-burst-capacity
+            initial-scale activation-scale min-scale max-scale enable-scale-to-zero scale-to-zero-grace-period
+            scale-to-zero-pod-retention-period progress-deadline";
+        for key in keys.split_whitespace() {
             let value = match key {
                 "metric" => "rps",
                 "enable-scale-to-zero" => "false",

@@ -3,5 +3,5 @@
 pub mod answer;
 
 pub use crate::scaler::recording::stream::{self, Recording};
-pub use crate::scaler::recording::{Ask, FILE_BYTES, FILE_BYTES_MIN, RECORDINGS_MAX, Refused};
+pub use crate::scaler::recording::{Ask, RECORDINGS_MAX, Refused};
 pub use answer::answer;

@@ -1,7 +1,7 @@
 //! Handles `GET /why/NAME[?at=TIME][&format=text]` for `autoscaler` and `zeroscale`. NAME is a
 //! service, a revision or `namespace/revision`.
 
-use super::{Explanation, Refused, Why, time, words};
+use super::{Explanation, Refused, time, words};
 use crate::Autoscaler;
 use model::moment::Moment;
 use runtime::clock;
@@ -9,32 +9,24 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, HashMap};
 
 /// The endpoint's path prefix.
-pub const PREFIX: &str = "/why/";
+pub(crate) const PREFIX: &str = "/why/";
 
 /// Maximum length of `namespace/revision`, in bytes.
 const NAME_MAX: usize = 512;
 
 /// An HTTP response.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Answer {
+pub(crate) struct Answer {
     /// 200, 400 (invalid time) or 404 (unknown service, or a time before its history).
-    pub code: u16,
+    pub(crate) code: u16,
     /// Whether the body is JSON rather than plain text.
-    pub json: bool,
+    pub(crate) json: bool,
     /// The explanation or the error.
-    pub body: String,
+    pub(crate) body: String,
 }
 
 /// The body of a successful response.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Answers {
-    /// One for each revision of the service.
-    pub revisions: Vec<Why>,
-}
-
-/// The body of a successful response in full. [`Answers`] reads the same JSON, without the signals and other details.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Explanations {
     /// One for each revision of the service.
     pub revisions: Vec<Explanation>,
@@ -57,11 +49,6 @@ impl Fault {
     fn new(kind: &str, error: String) -> Fault {
         Fault { kind: kind.to_owned(), error, near: Vec::new(), since: None }
     }
-}
-
-/// Responds to a request, or returns `None` unless `path` starts with [`PREFIX`]. Blocks for up to a few milliseconds.
-pub fn answer(autoscaler: &Autoscaler, path: &str, query: Option<&str>, now: Moment) -> Option<Answer> {
-    answer_with(autoscaler, &BTreeMap::new(), path, query, now)
 }
 
 /// Like [`answer`], with what a pod of each revision waits for now.

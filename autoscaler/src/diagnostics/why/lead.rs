@@ -54,7 +54,6 @@ pub(super) fn sentence(explanation: &Explanation) -> String {
 
 impl RevisionReport {
     /// Returns the first sentence of `why`, without its subject and its full stop, such as `is starting`.
-    #[doc(hidden)]
     pub fn state_in_words(&self) -> String {
         let status = &self.status;
         let limits = status.decisions.first().into_iter().flat_map(|decision| &decision.limits);

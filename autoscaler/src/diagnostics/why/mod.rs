@@ -39,11 +39,10 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
 /// Maximum revisions explained for one service.
-pub const REVISIONS_MAX: usize = 16;
+pub(crate) const REVISIONS_MAX: usize = 16;
 
 /// A [`Why`], with the signals of its decisions and further details of the revision.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Explanation {
     /// The decisions and the request load.
     #[serde(flatten)]

@@ -9,7 +9,6 @@ use crate::diagnostics::text::{self, knative_name};
 use model::service::ServiceSpec;
 use model::settings as table;
 use policy::hpa::{Policy, PolicyKind, Select, Settings};
-use policy::scaling::capacity;
 use policy::scaling::limit::LimitKind;
 use policy::signal::{Rule, SignalSpec};
 
@@ -23,9 +22,6 @@ pub(super) fn describe_limit(applied: LimitStatus, spec: &ServiceSpec, signals: 
         (purpose_of_rule(rule), signals.and_then(|signals| setting_of_rule(rule, raised_count, signals)))
     } else if name == table::DOZE.name {
         ("the last pod dozes before it is removed", Some(setting_from_table(&table::DOZE, spec)))
-    } else if name == capacity::RULE {
-        let purpose = "the pods that serve the arrivals, at the rate at which they fell behind";
-        (purpose, Some(setting_from_table(&table::LEARN_CAPACITY, spec)))
     } else {
         ("unknown to this version", None)
     };
@@ -42,7 +38,8 @@ fn purpose_of_kind(kind: LimitKind) -> &'static str {
         LimitKind::AfterPanic => "the panic window still needs these pods",
         LimitKind::Steady => "the load is too close to the threshold to scale down",
         LimitKind::DelayWindow => "the load has not been lower for long enough",
-        LimitKind::Override => "a schedule sets a minimum",
+        LimitKind::Schedule => "a schedule sets a minimum",
+        LimitKind::Capacity => "the pods that serve the arrivals, at the rate at which they fell behind",
         LimitKind::InitialScale => "the initial scale has not been reached yet",
         LimitKind::MinScale => "the minimum number of pods",
         LimitKind::MaxScale => "the maximum number of pods",
@@ -64,6 +61,7 @@ fn setting_of_kind(kind: LimitKind, spec: &ServiceSpec) -> Option<Setting> {
         LimitKind::ActivationScale => &table::ACTIVATION_SCALE,
         LimitKind::PanicFloor => &table::PANIC_THRESHOLD,
         LimitKind::DelayWindow => &table::SCALE_DOWN_DELAY,
+        LimitKind::Capacity => &table::LEARN_CAPACITY,
         LimitKind::InitialScale => &table::INITIAL_SCALE,
         LimitKind::MinScale => &table::MIN_SCALE,
         LimitKind::MaxScale => &table::MAX_SCALE,
@@ -76,7 +74,7 @@ fn setting_of_kind(kind: LimitKind, spec: &ServiceSpec) -> Option<Setting> {
         LimitKind::StartingPods | LimitKind::AfterPanic | LimitKind::Steady => {
             return Some(setting_at("compat", "better", "--compat (strict turns it off)"));
         }
-        LimitKind::Override => return Some(setting_at("schedules", "active", "--schedules")),
+        LimitKind::Schedule => return Some(setting_at("schedules", "active", "--schedules")),
         LimitKind::ActivatorMissing => return None,
     };
     Some(setting_from_table(row, spec))
@@ -93,7 +91,8 @@ fn purpose_of_rule(rule: Rule) -> &'static str {
         Rule::Cooldown => "the last pod stays until the cooldown ends",
         Rule::NoWakeUp => "a worker without triggers keeps one pod",
         Rule::ActivationScale => purpose_of_kind(LimitKind::ActivationScale),
-        Rule::Schedule => purpose_of_kind(LimitKind::Override),
+        Rule::Schedule => purpose_of_kind(LimitKind::Schedule),
+        Rule::Capacity => purpose_of_kind(LimitKind::Capacity),
     }
 }
 

@@ -96,7 +96,7 @@ impl Rig {
 
     fn why(&self) -> Why {
         let now = second(self.second) + Duration::from_millis(500);
-        self.autoscaler.why("shop", None, now).unwrap().remove(0)
+        self.autoscaler.explanations("shop", None, now).unwrap().remove(0).why
     }
 
     /// The seconds of `load` until the pod count changes, and the new count.
@@ -231,7 +231,11 @@ fn inputs_are_the_windows_second_by_second() {
 fn a_past_time_gets_the_decision_then_in_effect() {
     let rig = Rig::fed(&spec(0, Metric::Concurrency), &[vec![3.0; 100], vec![30.0; 20]].concat());
     let now = second(rig.second) + Duration::from_millis(500);
-    let ask = |at: i64| rig.autoscaler.why("default/shop-00001", Some(second(at)), now);
+    let ask = |at: i64| {
+        rig.autoscaler
+            .explanations("default/shop-00001", Some(second(at)), now)
+            .map(|all| Vec::from_iter(all.into_iter().map(|one| one.why)))
+    };
     let (risen, to) = *rig.orders.iter().find(|order| order.1 > 1).unwrap();
     let before = ask(risen - 1).unwrap().remove(0);
     assert_eq!(before.decision.as_ref().unwrap().wanted, Some(1));
@@ -247,15 +251,15 @@ fn a_past_time_gets_the_decision_then_in_effect() {
         other => panic!("{other:?}"),
     }
     assert_eq!(ask(rig.second + 5), Err(Refused::Future));
-    assert_eq!(rig.autoscaler.why("shpo", None, now), Err(Refused::Unknown(vec!["shop".to_owned()])));
+    assert_eq!(rig.autoscaler.explanations("shpo", None, now), Err(Refused::Unknown(vec!["shop".to_owned()])));
     assert_eq!(
-        rig.autoscaler.why("other/shop-00001", None, now),
+        rig.autoscaler.explanations("other/shop-00001", None, now),
         Err(Refused::Unknown(vec!["shop".to_owned(), "shop-00001".to_owned()]))
     );
 
     // Without later decisions, the last one is shown and marked as `undecided`.
     let much_later = now + Duration::from_secs(100);
-    let why = rig.autoscaler.why("shop", None, much_later).unwrap().remove(0);
+    let why = rig.autoscaler.explanations("shop", None, much_later).unwrap().remove(0).why;
     assert!(why.undecided && why.decision.is_some());
 }
 
@@ -278,9 +282,9 @@ fn the_history_survives_a_restart() {
     next.follow();
     (0..6).for_each(|_| next.feed(30.0, 30.0));
     let now = second(next.second) + Duration::from_millis(500);
-    let old = next.autoscaler.why("shop", Some(second(BEGAN + 50)), now).unwrap().remove(0);
+    let old = next.autoscaler.explanations("shop", Some(second(BEGAN + 50)), now).unwrap().remove(0).why;
     assert_eq!(old.decision.unwrap().wanted, Some(1));
-    let away = next.autoscaler.why("shop", Some(second(rig.second + 30)), now).unwrap().remove(0);
+    let away = next.autoscaler.explanations("shop", Some(second(rig.second + 30)), now).unwrap().remove(0).why;
     assert!(away.undecided && away.after.is_some());
     let (history, _) = next.autoscaler.bytes();
     assert!(history > 0 && history < 4096, "{history}");

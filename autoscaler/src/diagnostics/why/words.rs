@@ -31,7 +31,6 @@ pub fn explain(explanations: &[Explanation], zone: &TimeZone) -> String {
 }
 
 /// Like [`explain`], for an instance on one machine. Each block is preceded by a plain sentence.
-#[doc(hidden)]
 pub fn explain_local(explanations: &[Explanation], zone: &TimeZone) -> String {
     let mut blocks = Vec::new();
     for explanation in explanations {
@@ -39,12 +38,6 @@ pub fn explain_local(explanations: &[Explanation], zone: &TimeZone) -> String {
         blocks.push(format!("{}\n\n{}", lead::sentence(explanation), block.render()));
     }
     blocks.join("\n")
-}
-
-/// Like [`explain`], for revisions without signals.
-pub fn text(revisions: &[Why], zone: &TimeZone) -> String {
-    let explanations: Vec<_> = revisions.iter().cloned().map(Explanation::from).collect();
-    explain(&explanations, zone)
 }
 
 fn describe_silent_pods(names: &[std::sync::Arc<str>]) -> String {
@@ -508,6 +501,10 @@ mod tests {
             before: Some(Decision { from: 900.0, to: 900.0, limits: Vec::new(), ..decision() }),
             after: None,
         }
+    }
+
+    fn text(revisions: &[Why], zone: &TimeZone) -> String {
+        explain(&Vec::from_iter(revisions.iter().cloned().map(Explanation::from)), zone)
     }
 
     #[test]

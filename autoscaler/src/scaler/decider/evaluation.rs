@@ -3,7 +3,7 @@
 //! The pod count passes through four stages, and has one name in each:
 //!
 //! 1. `desired`: [`policy::scaling::evaluate`] makes a *decision* from the load.
-//! 2. `bounded`: the *verdict* applies the scale bounds. Its released field is [`ZeroVerdict::want`].
+//! 2. `bounded`: the *verdict* applies the scale bounds. Its field is [`ZeroVerdict::want`].
 //! 3. [`Decider::own_order`]: the pods for the revision's *own demand*. It follows the bounded count, but retains the
 //!    last pods until the rules for scaling to zero let them go.
 //! 4. [`Decider::wanted`]: a dependant's need may raise that count. The order carries the result.
@@ -16,13 +16,12 @@ use crate::scaler::kept::KeptReport;
 use crate::scaler::wakes::{self, Causes};
 use model::compat::Compat;
 use model::moment::Moment;
-use model::service::Order;
+use model::service::{Order, Path, PodName};
 use model::settings::DOZE;
-use model::world::{Path, PodName};
 use policy::scaling::evaluate::{self, Evaluation, ScaleInputs, ScalerState, evaluate_with_signals};
-use policy::scaling::limit::LimitKind;
+use policy::scaling::limit::{Floor, LimitKind};
 use policy::scaling::zero::ZeroVerdict;
-use policy::scaling::{capacity, doze, needs};
+use policy::scaling::{doze, needs};
 use policy::signal::Demand;
 use runtime::clock;
 use std::sync::Arc;
@@ -33,25 +32,6 @@ struct Calculation {
     evaluation: Evaluation,
     /// The signals' demand, if the revision has signals.
     demand: Option<Demand>,
-    /// Whether the minimum pod count that the policy was given came from a learned capacity, and not from a schedule.
-    is_floor_from_capacity: bool,
-}
-
-impl Calculation {
-    /// Whether a learned capacity has raised the decision. The policy records a minimum that has acted as
-    /// [`LimitKind::Override`], whatever its source.
-    fn is_raised_by_capacity(&self) -> bool {
-        let Ok(decision) = &self.evaluation.decision else { return false };
-        self.is_floor_from_capacity && decision.why.steps.contains(LimitKind::Override)
-    }
-
-    fn signals_report(&self) -> Option<Arc<SignalsReport>> {
-        let mut report = SignalsReport::of(self.demand.as_ref()?);
-        if self.is_floor_from_capacity {
-            report.attribute_floor_to_capacity();
-        }
-        Some(Arc::new(report))
-    }
 }
 
 impl Decider {
@@ -64,10 +44,8 @@ impl Decider {
         }
         self.early.expire(now);
 
-        let calculation = self.calculate(now);
-        let by_capacity = calculation.is_raised_by_capacity();
-        let signals = calculation.signals_report();
-        let Calculation { evaluation, demand, .. } = calculation;
+        let Calculation { evaluation, demand } = self.calculate(now);
+        let signals = demand.as_ref().map(|demand| Arc::new(SignalsReport::of(demand)));
         let Evaluation { decision, verdict } = &evaluation;
 
         let kept_for_dependant = self.apply_verdict(verdict, demand.as_ref());
@@ -82,7 +60,6 @@ impl Decider {
             wanted,
             signals: signals.as_ref(),
             kept: kept_for_dependant.as_ref(),
-            by_capacity,
         };
         let reason = self.reason(&new, demand.as_ref(), dozes);
         let history_bytes_before = self.history.bytes();
@@ -100,7 +77,6 @@ impl Decider {
         Evaluated {
             evaluation,
             signals,
-            by_capacity,
             wanted,
             order,
             kept: kept_for_dependant,
@@ -129,17 +105,13 @@ impl Decider {
 
     /// Runs the scaling policy, which advances the windows, panic mode and the state of scaling to zero.
     fn calculate(&mut self, now: Moment) -> Calculation {
-        // The policy takes a single minimum pod count, so the higher one applies. `None` is lower than any count.
-        let scheduled_floor = self.scheduled_floor(now);
-        let capacity_floor = self.capacity_floor(now);
-        let is_floor_from_capacity = capacity_floor > scheduled_floor;
-
+        let floor = Floor::higher(self.scheduled_floor(now), self.capacity_floor(now));
         let view = &self.view;
         let inputs = ScaleInputs {
             ready: ready(view),
             starting: starting(view),
             pods: !view.pods.is_empty(),
-            floor: scheduled_floor.max(capacity_floor),
+            floor,
             in_path_for: (view.path == Path::Activator).then(|| now.since(view.path_since)),
         };
         let state = ScalerState {
@@ -151,11 +123,11 @@ impl Decider {
         };
         let Some(signals) = &mut self.signals else {
             let evaluation = evaluate::evaluate(&view.spec, &inputs, state, self.compat, now);
-            return Calculation { evaluation, demand: None, is_floor_from_capacity };
+            return Calculation { evaluation, demand: None };
         };
         let (evaluation, demand) =
             evaluate_with_signals(&view.spec, &inputs, state, signals, self.own_order, &self.needs, now);
-        Calculation { evaluation, demand: Some(demand), is_floor_from_capacity }
+        Calculation { evaluation, demand: Some(demand) }
     }
 
     /// Stores the verdict's pod count and path, and adds the pods that dependants need. Returns the need that raised
@@ -257,8 +229,8 @@ fn own_demand_reason(new: &NewDecision<'_>, demand: Option<&Demand>) -> &'static
     if let Some((rule, _from, _to)) = demand.and_then(|demand| demand.steps.last()) {
         return rule.as_str();
     }
-    if new.by_capacity {
-        capacity::RULE
+    if decision.why.steps.contains(LimitKind::Capacity) {
+        LimitKind::Capacity.as_str()
     } else if decision.panic {
         "panic"
     } else if new.wanted == Some(0) {

@@ -9,7 +9,7 @@ use crate::scaler::demand::SignalsReport;
 use crate::scaler::kept::KeptReport;
 use model::moment::Moment;
 use model::revision::RevisionId;
-use model::world::Path;
+use model::service::Path;
 use policy::scaling::limit::{LimitKind, Step};
 use policy::scaling::scale::Undecided;
 use serde::{Deserialize, Serialize};
@@ -41,7 +41,7 @@ struct Line {
     /// The need that has raised a record's order, by the record's index.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     needs: BTreeMap<usize, KeptReport>,
-    /// The indexes of the records that a learned capacity has raised.
+    /// The indexes of the records that a learned capacity has raised. Their rows spell that limit as a schedule's.
     #[serde(rename = "capacity", default, skip_serializing_if = "BTreeSet::is_empty")]
     by_capacity: BTreeSet<usize>,
 }
@@ -65,7 +65,9 @@ impl Row {
             Ok(summary) => Ok(SummaryRow::of(summary)),
             Err(undecided) => Err(undecided.as_str().to_owned()),
         };
-        let steps = record.steps().iter().map(|step| (step.limit.as_str().to_owned(), step.from, step.to)).collect();
+        let stored = |limit| if limit == LimitKind::Capacity { LimitKind::Schedule } else { limit };
+        let steps =
+            record.steps().iter().map(|step| (stored(step.limit).as_str().to_owned(), step.from, step.to)).collect();
         let is_direct = *path == Path::Direct;
         Row(at.unix_millis(), last.unix_millis(), *times, *wanted, is_direct, *bounded, summary, steps)
     }
@@ -88,12 +90,16 @@ impl Row {
             return None;
         }
         let summary = match summary {
-            Ok(row) => Ok(row.summary(by_capacity)?),
+            Ok(row) => Ok(row.summary()?),
             Err(undecided) => Err(Undecided::parse(&undecided)?),
         };
         let mut steps = Vec::new();
         for (limit, from, to) in step_rows {
-            steps.push(Step { limit: LimitKind::parse(&limit)?, from, to });
+            let limit = match LimitKind::parse(&limit)? {
+                LimitKind::Schedule if by_capacity => LimitKind::Capacity,
+                limit => limit,
+            };
+            steps.push(Step { limit, from, to });
         }
         Some(Record {
             at: Moment::from_unix_millis(at),
@@ -127,7 +133,7 @@ impl SummaryRow {
     }
 
     /// Returns `None` if a number is not finite.
-    fn summary(self, by_capacity: bool) -> Option<Summary> {
+    fn summary(self) -> Option<Summary> {
         let SummaryRow(
             desired,
             excess_burst_capacity,
@@ -155,7 +161,6 @@ impl SummaryRow {
             panic_range,
             in_panic,
             by_panic_window,
-            by_capacity,
         };
         summary.is_finite().then_some(summary)
     }

@@ -7,8 +7,7 @@ pub(crate) mod file;
 use crate::scaler::demand::SignalsReport;
 use crate::scaler::kept::KeptReport;
 use model::moment::Moment;
-use model::world::Path;
-use policy::scaling::capacity;
+use model::service::Path;
 use policy::scaling::limit::{LimitKind, Step};
 use policy::scaling::scale::{Decision, Undecided};
 use policy::scaling::zero::ZeroVerdict;
@@ -66,12 +65,6 @@ impl Reasons {
     }
 }
 
-/// Returns the name of a limit. [`LimitKind`] is part of the released API and cannot get a variant for a learned
-/// capacity. That limit therefore appears as [`LimitKind::Override`] with `by_capacity` set.
-pub(crate) fn limit_name(limit: LimitKind, by_capacity: bool) -> &'static str {
-    if limit == LimitKind::Override && by_capacity { capacity::RULE } else { limit.as_str() }
-}
-
 /// Inputs and outcome of a decision.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Summary {
@@ -94,12 +87,10 @@ pub(crate) struct Summary {
     pub(crate) in_panic: bool,
     /// Whether the panic window set the pod count, and not the stable window.
     pub(crate) by_panic_window: bool,
-    /// Whether [`LimitKind::Override`] among the limits stands for a learned capacity.
-    pub(crate) by_capacity: bool,
 }
 
 impl Summary {
-    fn of(decision: &Decision, by_capacity: bool) -> Summary {
+    fn of(decision: &Decision) -> Summary {
         let why = &decision.why;
         let stable = why.stable as f32;
         let panic = why.panic as f32;
@@ -116,7 +107,6 @@ impl Summary {
             panic_range: (panic, panic),
             in_panic: decision.panic,
             by_panic_window: why.by_panic_window,
-            by_capacity,
         }
     }
 
@@ -128,7 +118,6 @@ impl Summary {
             && self.target.to_bits() == other.target.to_bits()
             && self.in_panic == other.in_panic
             && self.by_panic_window == other.by_panic_window
-            && self.by_capacity == other.by_capacity
     }
 
     /// Widens the ranges to include those of `earlier`.
@@ -164,7 +153,6 @@ pub(crate) struct NewDecision<'a> {
     pub(crate) wanted: Option<u32>,
     pub(crate) signals: Option<&'a Arc<SignalsReport>>,
     pub(crate) kept: Option<&'a KeptReport>,
-    pub(crate) by_capacity: bool,
 }
 
 impl NewDecision<'_> {
@@ -176,7 +164,7 @@ impl NewDecision<'_> {
 
     fn summary(&self) -> Result<Summary, Undecided> {
         match self.decision {
-            Ok(decision) => Ok(Summary::of(decision, self.by_capacity)),
+            Ok(decision) => Ok(Summary::of(decision)),
             Err(undecided) => Err(*undecided),
         }
     }
@@ -201,7 +189,7 @@ impl NewDecision<'_> {
 
 impl Record {
     pub(crate) fn is_by_capacity(&self) -> bool {
-        self.summary.is_ok_and(|summary| summary.by_capacity)
+        self.steps().iter().any(|step| step.limit == LimitKind::Capacity)
     }
 
     pub(crate) fn steps(&self) -> &[Step] {

@@ -59,7 +59,6 @@ fn verdict(want: i32) -> ZeroVerdict {
 fn add(history: &mut History, at: i64, made: &Result<Decision, Undecided>, wanted: u32) -> bool {
     let verdict = verdict(i32::try_from(wanted).unwrap());
     history.add(&NewDecision {
-        by_capacity: false,
         kept: None,
         at: second(at),
         decision: made,
@@ -128,7 +127,10 @@ fn a_lookup_by_time_returns_the_record_and_its_neighbours() {
 }
 
 fn any(draw: &mut Draw) -> Result<Decision, Undecided> {
-    let limits: Vec<LimitKind> = (0..draw.below(8)).map(|_| LimitKind::ALL[draw.below(20) as usize]).collect();
+    // A decision has one floor at most.
+    let absent = [LimitKind::Schedule, LimitKind::Capacity][draw.below(2) as usize];
+    let kinds = Vec::from_iter(LimitKind::ALL.into_iter().filter(|&kind| kind != absent));
+    let limits: Vec<LimitKind> = (0..draw.below(8)).map(|_| kinds[draw.below(20) as usize]).collect();
     match draw.below(5) {
         0 => Err(Undecided::NoData),
         n => Ok(decision(n as i32, draw.below(900) as f64, &limits)),

@@ -44,7 +44,6 @@ impl Autoscaler {
     }
 
     /// Returns the service that keeps a revision from zero, if there is one.
-    #[doc(hidden)]
     pub fn needed_by(&self, revision: &RevisionId) -> Option<Arc<str>> {
         self.deciders.lock().get(revision)?.needs.need.by().cloned()
     }

@@ -12,7 +12,7 @@ use crate::scaler::decider::{self, Decider};
 use model::compat::Compat;
 use model::moment::Moment;
 use model::revision::Aggregation;
-use model::world::Path;
+use model::service::Path;
 use policy::load::collect::{Collection, SavedCollection};
 use policy::load::reporters::{Reporters, SavedReporter, SavedReporters};
 use policy::load::window::SavedWindow;

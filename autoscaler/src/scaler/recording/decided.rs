@@ -10,9 +10,8 @@
 use super::number::Number;
 use crate::scaler::decider::Evaluated;
 use crate::scaler::demand::SignalsReport;
-use crate::scaler::history::limit_name;
 use crate::scaler::kept::KeptReport;
-use model::world::Path;
+use model::service::Path;
 use policy::scaling::evaluate::Evaluation;
 use policy::scaling::limit::Steps;
 use policy::scaling::scale::Decision;
@@ -111,13 +110,11 @@ pub struct Difference {
 impl Decided {
     pub(crate) fn of(evaluated: &Evaluated) -> Decided {
         let Evaluated { evaluation: Evaluation { decision, verdict }, signals, wanted, order, kept, .. } = evaluated;
-        // A learned capacity acts only among the decision's limits, never among the bounds.
-        let bounds_by_capacity = false;
         Decided {
-            wish: decision.as_ref().ok().map(|decision| LoadDecision::of(decision, evaluated.by_capacity)),
+            wish: decision.as_ref().ok().map(LoadDecision::of),
             undecided: decision.as_ref().err().map(|why| why.as_str().to_owned()),
             signals: signals.clone(),
-            bounds: limits(&verdict.steps, bounds_by_capacity),
+            bounds: limits(&verdict.steps),
             want: verdict.want,
             needs: kept.clone(),
             ordered: *wanted,
@@ -151,7 +148,7 @@ impl Decided {
 
     /// Compares this recorded decision with the replayed one. Returns the first field that differs, in the order of
     /// evaluation.
-    pub fn difference(&self, replayed: &Decided) -> Option<Difference> {
+    pub(crate) fn difference(&self, replayed: &Decided) -> Option<Difference> {
         if self == replayed {
             return None;
         }
@@ -243,7 +240,7 @@ impl Field {
 }
 
 impl LoadDecision {
-    fn of(decision: &Decision, by_capacity: bool) -> LoadDecision {
+    fn of(decision: &Decision) -> LoadDecision {
         let why = &decision.why;
         LoadDecision {
             stable: Number(why.stable),
@@ -257,13 +254,13 @@ impl LoadDecision {
             in_panic: decision.panic,
             max_panic_pods: decision.max_panic_pods,
             by_panic_window: why.by_panic_window,
-            limits: limits(&why.steps, by_capacity),
+            limits: limits(&why.steps),
             desired: decision.desired,
             excess_burst_capacity: decision.excess_burst_capacity,
         }
     }
 }
 
-fn limits(steps: &Steps, by_capacity: bool) -> Vec<Limit> {
-    steps.iter().map(|step| (limit_name(step.limit, by_capacity).to_owned(), step.from, step.to)).collect()
+fn limits(steps: &Steps) -> Vec<Limit> {
+    steps.iter().map(|step| (step.limit.as_str().to_owned(), step.from, step.to)).collect()
 }

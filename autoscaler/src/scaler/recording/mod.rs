@@ -31,9 +31,9 @@ pub struct Ask {
 }
 
 /// The default of [`Ask::file_bytes`].
-pub const FILE_BYTES: u64 = 64 << 20;
+pub(crate) const FILE_BYTES: u64 = 64 << 20;
 /// The smallest [`Ask::file_bytes`] that a query may set.
-pub const FILE_BYTES_MIN: u64 = 64 << 10;
+pub(crate) const FILE_BYTES_MIN: u64 = 64 << 10;
 /// The most recordings that may run at once.
 pub const RECORDINGS_MAX: usize = 4;
 
@@ -48,7 +48,7 @@ impl Ask {
     ///
     /// # Errors
     /// A message that quotes the invalid parameter.
-    pub fn parse(query: &str) -> Result<Ask, String> {
+    pub(crate) fn parse(query: &str) -> Result<Ask, String> {
         let mut ask = Ask::default();
         for part in query.split('&').filter(|part| !part.is_empty()) {
             match part.split_once('=') {
@@ -81,7 +81,7 @@ pub enum Refused {
 
 impl Refused {
     /// The error message for the client.
-    pub const fn as_str(self) -> &'static str {
+    pub(crate) const fn as_str(self) -> &'static str {
         match self {
             Refused::TooMany => "there are too many recordings already",
             Refused::Ending => "the autoscaler is shutting down",

@@ -90,7 +90,7 @@ impl BucketQueue {
                 () = shutdown.draining() => break,
             }
         }
-        count_drops("end", outbox.len());
+        count_drops("end", outbox.queued());
         if let Some(link) = link {
             link.close();
         }

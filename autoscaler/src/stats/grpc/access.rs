@@ -13,7 +13,6 @@ use tonic::Status;
 const POD_MESSAGE_BYTES_MAX: usize = 4096;
 
 /// The clients that may report stats.
-#[non_exhaustive]
 pub enum Access {
     /// Any client that reaches the port.
     Open,

@@ -8,12 +8,10 @@ mod access;
 mod calls;
 mod codec;
 mod connection;
-#[doc(hidden)]
 pub mod intake;
 pub(crate) mod names;
 pub(crate) mod rows;
 
-pub use crate::released::{Intake, serve, serve_with};
 pub use access::Access;
 
 use crate::metrics::count_refusal;

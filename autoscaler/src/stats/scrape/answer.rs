@@ -7,9 +7,9 @@ use policy::load::scrape::{Missed, PodStat};
 use proto::stats::Stat;
 
 /// The only content type that is requested and accepted.
-pub const CONTENT_TYPE: &str = "application/protobuf";
+pub(crate) const CONTENT_TYPE: &str = "application/protobuf";
 /// Maximum size of a response body, as in Knative.
-pub const BODY_BYTES_MAX: usize = 336;
+pub(crate) const BODY_BYTES_MAX: usize = 336;
 
 /// Why a scrape failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -42,7 +42,7 @@ pub enum Fault {
 
 impl Fault {
     /// Every variant, for registering counters.
-    pub const ALL: [Fault; 14] = [
+    pub(crate) const ALL: [Fault; 14] = [
         Fault::Connect,
         Fault::Timeout,
         Fault::Broken,
@@ -60,7 +60,7 @@ impl Fault {
     ];
 
     /// Returns the fault's label in metrics and logs.
-    pub const fn as_str(self) -> &'static str {
+    pub(crate) const fn as_str(self) -> &'static str {
         match self {
             Fault::Connect => "connect",
             Fault::Timeout => "timeout",
@@ -78,7 +78,7 @@ impl Fault {
     }
 
     /// Classifies the fault for the scraping policy, which only asks whether a mesh caused it.
-    pub fn missed(self) -> Missed {
+    pub(crate) fn missed(self) -> Missed {
         if self == Fault::Mesh { Missed::Mesh } else { Missed::Other }
     }
 
@@ -122,7 +122,7 @@ pub fn read_body(body: &[u8], compat: Compat) -> Result<Stat, Fault> {
 ///
 /// # Errors
 /// [`Fault::Value`] and [`Fault::WrongPod`].
-pub fn judge(stat: &Stat, pod: Option<&str>, compat: Compat) -> Result<PodStat, Fault> {
+pub(crate) fn judge(stat: &Stat, pod: Option<&str>, compat: Compat) -> Result<PodStat, Fault> {
     let scraped = PodStat { stat: stat.observed(), uptime: stat.process_uptime };
     if compat == Compat::Strict {
         return Ok(scraped);

@@ -42,7 +42,7 @@ impl Reserve {
 
 impl Budget {
     /// Without reserves.
-    pub const fn new(max: usize) -> Budget {
+    pub(crate) const fn new(max: usize) -> Budget {
         Budget::with_reserve(max, Reserve::NONE)
     }
 

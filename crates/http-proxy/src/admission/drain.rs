@@ -38,10 +38,6 @@ impl Drain {
         Drain { shared: Arc::new(Shared { state: Mutex::new(state), draining: AtomicBool::new(false), changed }) }
     }
 
-    pub fn rules(&self) -> Rules {
-        *self.shared.state.lock().rules()
-    }
-
     pub fn phase(&self) -> Phase {
         self.shared.state.lock().phase()
     }
@@ -107,12 +103,6 @@ impl Drain {
         let _ = changes.wait_for(over).await;
     }
 
-    /// Completes when the quiet period has ended.
-    pub async fn closing(&self) {
-        let mut changes = self.shared.changed.subscribe();
-        let _ = changes.wait_for(|seen| matches!(seen.phase, Phase::Closing | Phase::Closed)).await;
-    }
-
     /// Runs the drain's timers until the quiet period ends.
     pub async fn drive(&self) {
         let mut changes = self.shared.changed.subscribe();
@@ -170,6 +160,12 @@ mod tests {
         Rules::new(Compat::Strict, Some(Duration::from_secs(quiet)), None)
     }
 
+    /// Completes when the quiet period has ended.
+    async fn closing(drain: &Drain) {
+        let mut changes = drain.shared.changed.subscribe();
+        let _ = changes.wait_for(|seen| matches!(seen.phase, Phase::Closing | Phase::Closed)).await;
+    }
+
     #[tokio::test(start_paused = true)]
     async fn late_requests_put_the_close_off() {
         let drain = driven(rules(30));
@@ -179,7 +175,7 @@ mod tests {
         assert!(drain.is_draining());
         tokio::time::sleep(Duration::from_secs(8)).await;
         drain.seen_request();
-        drain.closing().await;
+        closing(&drain).await;
         assert_eq!(began.elapsed().as_secs(), 38);
     }
 
@@ -206,7 +202,7 @@ mod tests {
         tokio::join!(hook, term);
         assert_eq!(began.elapsed().as_secs(), 30);
         drain.hook().await;
-        drain.closing().await;
+        closing(&drain).await;
         assert_eq!(began.elapsed().as_secs(), 30, "what comes later waits no longer");
     }
 
@@ -220,7 +216,7 @@ mod tests {
         tokio::time::sleep(Duration::from_secs(60)).await;
         assert_eq!(drain.phase(), Phase::Quiet);
         drain.hold(after(20));
-        drain.closing().await;
+        closing(&drain).await;
         assert_eq!(began.elapsed().as_secs(), 80);
         // A lease taken while closing also delays the end.
         drain.hold(after(600));
@@ -238,7 +234,7 @@ mod tests {
         tokio::task::yield_now().await;
         let began = Instant::now();
         drain.terminate();
-        drain.closing().await;
+        closing(&drain).await;
         assert!(began.elapsed() < Duration::from_millis(5));
     }
 }

@@ -36,13 +36,7 @@ const TRANSIT_MAX: std::time::Duration = std::time::Duration::from_millis(100);
 
 impl Deadlines {
     /// What an activator adds to its timeouts so that the sidecar's fire first: the sidecar knows more about the app.
-    #[doc(hidden)]
     pub const SIDECAR_MARGIN: std::time::Duration = std::time::Duration::from_secs(1);
-
-    /// Starts the timeouts now.
-    pub fn start(wheel: &Wheel, timeouts: &Timeouts) -> Deadlines {
-        Deadlines::since(wheel, timeouts, Instant::now())
-    }
 
     /// Starts the timeouts at `began`.
     pub fn since(wheel: &Wheel, timeouts: &Timeouts, began: Instant) -> Deadlines {
@@ -51,7 +45,6 @@ impl Deadlines {
 
     /// [`Deadlines::since`] with the timer of the client's previous request. That is still registered, usually for an
     /// early enough time.
-    #[doc(hidden)]
     #[inline]
     pub fn for_client(client: &Downstream, timeouts: &Timeouts, began: Instant) -> Deadlines {
         Deadlines::with(client.take_timer(), client.worker.wheel(), timeouts, began)
@@ -75,7 +68,6 @@ impl Deadlines {
     }
 
     /// Adds a progress timeout, unless the idle timeout is as short.
-    #[doc(hidden)]
     #[inline]
     pub fn require_progress(&mut self, timeout: Option<std::time::Duration>) {
         if let Some(timeout) = timeout
@@ -98,7 +90,6 @@ impl Deadlines {
     }
 
     /// Says whether the timeouts include [`Deadlines::SIDECAR_MARGIN`].
-    #[doc(hidden)]
     #[inline]
     pub fn set_follows_sidecar(&mut self, follows: bool) {
         self.follows_sidecar = follows;
@@ -116,14 +107,8 @@ impl Deadlines {
         self.sleep
     }
 
-    /// Cancels the first-byte timeout.
-    pub fn answered(&mut self) {
-        self.first_byte = None;
-        self.wrote();
-    }
-
     /// Restarts the idle timeout.
-    pub fn wrote(&mut self) {
+    pub(crate) fn wrote(&mut self) {
         if self.idle.is_some() {
             self.last_write = Instant::now();
         }
@@ -216,7 +201,7 @@ mod tests {
         let wheel = Wheel::new();
         tokio::spawn(wheel.clone().drive());
         let began = Instant::now();
-        let mut limits = Deadlines::start(&wheel, &timeouts);
+        let mut limits = Deadlines::since(&wheel, &timeouts, began);
         loop {
             let write = async {
                 match writes_every {
@@ -226,7 +211,7 @@ mod tests {
             };
             tokio::select! {
                 reason = limits.expired() => return (reason, began.elapsed().as_secs()),
-                () = write => limits.answered(),
+                () = write => limits.answered_at(Instant::now()),
             }
         }
     }

@@ -13,14 +13,10 @@ use std::task::{Context, Poll};
 pub enum Incoming {
     Http1(h1::Incoming),
     Http2(http2::Incoming),
-    /// This never occurs. Releases had the variant with this feature.
-    #[cfg(feature = "hyper-http1")]
-    Hyper(crate::released::http1::Requested),
 }
 
 impl Incoming {
     /// Sends the `100 Continue` that an HTTP/1 client expects, if there is no body whose first read would send it.
-    #[doc(hidden)]
     #[cold]
     pub fn continue_if_empty(&self) {
         if matches!(self, Incoming::Http1(_))
@@ -37,8 +33,6 @@ impl Incoming {
         match self {
             Incoming::Http1(body) => body.take_arrived(PREFIX_BYTES_MAX),
             Incoming::Http2(body) => body.take_arrived(),
-            #[cfg(feature = "hyper-http1")]
-            Incoming::Hyper(requested) => match requested.never {},
         }
     }
 
@@ -48,8 +42,6 @@ impl Incoming {
         match self {
             Incoming::Http1(body) => Some(body.interim()),
             Incoming::Http2(body) => body.interim.clone(),
-            #[cfg(feature = "hyper-http1")]
-            Incoming::Hyper(requested) => match requested.never {},
         }
     }
 
@@ -58,8 +50,6 @@ impl Incoming {
         match self {
             Incoming::Http1(body) => body.on_upgrade(),
             Incoming::Http2(_) => None,
-            #[cfg(feature = "hyper-http1")]
-            Incoming::Hyper(requested) => match requested.never {},
         }
     }
 }
@@ -72,8 +62,6 @@ impl HttpBody for Incoming {
         match self.get_mut() {
             Incoming::Http1(body) => Pin::new(body).poll_frame(cx).map_err(BodyError::from),
             Incoming::Http2(body) => Pin::new(body).poll_frame(cx).map_err(BodyError::from),
-            #[cfg(feature = "hyper-http1")]
-            Incoming::Hyper(requested) => match requested.never {},
         }
     }
 
@@ -82,8 +70,6 @@ impl HttpBody for Incoming {
         match self {
             Incoming::Http1(body) => body.is_end_stream(),
             Incoming::Http2(body) => body.is_end_stream(),
-            #[cfg(feature = "hyper-http1")]
-            Incoming::Hyper(requested) => match requested.never {},
         }
     }
 
@@ -92,8 +78,6 @@ impl HttpBody for Incoming {
         match self {
             Incoming::Http1(body) => body.size_hint(),
             Incoming::Http2(body) => body.size_hint(),
-            #[cfg(feature = "hyper-http1")]
-            Incoming::Hyper(requested) => match requested.never {},
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::admission::limiter::departure::WaitingClient;
 use crate::body::BodyError;
-use crate::released::reason::Reason;
+use crate::message::reason_code::ReasonCode;
 use bytes::Bytes;
 use http::HeaderMap;
 use http_body::Frame;
@@ -16,7 +16,7 @@ pub enum Ended {
     /// The sender failed.
     Broken,
     /// A timeout expired.
-    Limit(Reason),
+    Limit(ReasonCode),
     /// The reader dropped it.
     Left,
 }
@@ -29,7 +29,6 @@ pub trait Meter: Send {
     fn trailers(&mut self, _fields: &HeaderMap) {}
 
     /// Called before the end if the send timeout has passed.
-    #[doc(hidden)]
     fn stalled(&mut self) {}
 
     /// Called once, when the body ends.

@@ -16,9 +16,9 @@ use crate::body::incoming::Incoming;
 use crate::body::meter::{Ended, Meter, Metered};
 use crate::body::replay::{ReplayBody, View};
 use crate::body::upload::Watched;
+use crate::message::reason_code::ReasonCode;
 use crate::protocol::h1;
 use crate::protocol::http2;
-use crate::released::reason::Reason;
 use crate::server::blocked_write::{BlockedWrite, Progress};
 use crate::server::downstream::{Busy, Downstream};
 use bytes::Bytes;
@@ -39,13 +39,9 @@ pub enum BodyError {
     /// The peer of an HTTP/2 connection failed.
     #[error("{0}")]
     Http2(#[from] http2::Error),
-    /// This never occurs. Releases had the variant with this feature.
-    #[cfg(feature = "hyper-http1")]
-    #[error("{0}")]
-    Hyper(#[from] hyper::Error),
     /// A timeout expired after the response started, so the response is visibly truncated.
     #[error("{0}")]
-    Limit(Reason),
+    Limit(ReasonCode),
     /// A retry has taken the body over.
     #[error("the request was taken back")]
     TakenBack,
@@ -64,7 +60,6 @@ enum Kind {
     Full(Option<Bytes>),
     /// A request body that has arrived, although its sender has declared no length.
     Unsized(Option<Bytes>),
-    Incoming(Box<Incoming>),
     Upload(Box<Watched>),
     Replay(View),
     Upstream(Box<dyn UpstreamBody>),
@@ -88,7 +83,6 @@ impl Body {
     }
 
     /// The length of a body that is wholly in memory.
-    #[doc(hidden)]
     #[inline]
     pub fn arrived_bytes(&self) -> Option<usize> {
         match &self.kind {
@@ -185,7 +179,6 @@ impl Body {
 
     /// Charges the body of a response that we generated. False if it was dropped for lack of memory.
     /// A connection pays for one such response itself.
-    #[doc(hidden)]
     #[inline]
     pub fn charge_response(&mut self, client: &Downstream) -> bool {
         !client.has_several_requests() || self.charge_if_in_memory()
@@ -209,16 +202,9 @@ impl Body {
         Body::of(Kind::Full(Some(bytes)))
     }
 
-    /// A body that streams from the client.
-    pub fn incoming(incoming: Incoming) -> Body {
-        if incoming.is_end_stream() { Body::empty() } else { Body::of(Kind::Incoming(Box::new(incoming))) }
-    }
-
     /// True for a body that an HTTP/2 client is still sending.
-    #[doc(hidden)]
     pub fn is_arriving_by_http2(&self) -> bool {
         let incoming = match &self.kind {
-            Kind::Incoming(incoming) => &**incoming,
             Kind::Upload(upload) => &upload.incoming,
             Kind::Replay(view) => return view.is_arriving_by_http2(),
             Kind::Empty | Kind::Full(_) | Kind::Unsized(_) | Kind::Upstream(_) => return false,
@@ -227,7 +213,7 @@ impl Body {
     }
 
     /// A request body that may be sent again.
-    pub fn replay(view: View) -> Body {
+    pub(crate) fn replay(view: View) -> Body {
         Body::of(Kind::Replay(view))
     }
 
@@ -245,7 +231,6 @@ impl HttpBody for Body {
         let polled = match &mut self.kind {
             Kind::Empty => Poll::Ready(None),
             Kind::Full(bytes) | Kind::Unsized(bytes) => Poll::Ready(bytes.take().map(|bytes| Ok(Frame::data(bytes)))),
-            Kind::Incoming(incoming) => Pin::new(&mut **incoming).poll_frame(cx),
             Kind::Upload(upload) => upload.poll_frame(cx),
             Kind::Replay(view) => view.poll_frame(cx),
             Kind::Upstream(body) => body.poll_frame(cx),
@@ -262,7 +247,6 @@ impl HttpBody for Body {
         match &self.kind {
             Kind::Empty => true,
             Kind::Full(bytes) | Kind::Unsized(bytes) => bytes.is_none(),
-            Kind::Incoming(incoming) => incoming.is_end_stream(),
             Kind::Upload(upload) => upload.incoming.is_end_stream(),
             Kind::Replay(view) => view.is_end_stream(),
             Kind::Upstream(body) => body.is_end_stream(),
@@ -274,7 +258,6 @@ impl HttpBody for Body {
         match &self.kind {
             Kind::Empty => SizeHint::with_exact(0),
             Kind::Full(bytes) => SizeHint::with_exact(bytes.as_ref().map_or(0, |bytes| bytes.len() as u64)),
-            Kind::Incoming(incoming) => incoming.size_hint(),
             Kind::Upload(upload) => upload.incoming.size_hint(),
             Kind::Replay(view) => view.size_hint(),
             Kind::Upstream(body) => body.size_hint(),

@@ -5,7 +5,6 @@
 
 use crate::admission::budget::Budget;
 use crate::admission::memory::{self, KeptBody};
-use crate::body::incoming::Incoming;
 use crate::body::{Body, BodyError};
 use crate::protocol::h1;
 use bytes::Bytes;
@@ -29,34 +28,7 @@ const COPIED_BYTES_MAX: usize = 4096;
 const FRAMING_BYTES_MAX: usize = 9;
 
 /// Shared by all bodies of the process that are buffered by [`ReplayBody::for_retry`].
-static RETRY_BUDGET: LazyLock<PrefixBudget> = LazyLock::new(|| PrefixBudget::new(32 << 20));
-
-/// A memory budget for buffered bodies. Clones share it.
-#[derive(Clone, Debug)]
-pub struct PrefixBudget(pub(crate) Arc<Budget>);
-
-impl PrefixBudget {
-    /// A handle to an existing budget.
-    #[doc(hidden)]
-    #[inline]
-    pub fn shared(budget: &Arc<Budget>) -> PrefixBudget {
-        PrefixBudget(budget.clone())
-    }
-
-    pub fn new(bytes_max: usize) -> PrefixBudget {
-        PrefixBudget(Arc::new(Budget::new(bytes_max)))
-    }
-
-    /// A child budget, whose usage also counts against this one.
-    pub fn part(&self, bytes_max: usize) -> PrefixBudget {
-        PrefixBudget(self.0.part(bytes_max))
-    }
-
-    /// Bytes in use.
-    pub fn used(&self) -> usize {
-        self.0.used()
-    }
-}
+static RETRY_BUDGET: LazyLock<Arc<Budget>> = LazyLock::new(|| Arc::new(Budget::new(32 << 20)));
 
 /// The result of reading ahead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -108,14 +80,8 @@ impl Drop for State {
 
 impl ReplayBody {
     /// Buffers the start of `source`.
-    pub fn new(source: Incoming, budget: &PrefixBudget) -> ReplayBody {
-        ReplayBody::within(Body::incoming(source), &budget.0)
-    }
-
-    /// [`ReplayBody::new`] for any body.
-    #[doc(hidden)]
     #[inline]
-    pub fn within(source: Body, budget: &Arc<Budget>) -> ReplayBody {
+    pub(crate) fn within(source: Body, budget: &Arc<Budget>) -> ReplayBody {
         let mut state = State::empty(budget);
         state.hint = source.size_hint();
         state.source = Some(source);
@@ -125,7 +91,7 @@ impl ReplayBody {
     /// Buffers up to `bytes_max` of a body as it is sent. `None` if it is empty.
     pub fn for_retry(source: Body, bytes_max: usize) -> Option<ReplayBody> {
         (!source.is_end_stream()).then(|| {
-            let mut state = State::empty(&RETRY_BUDGET.0);
+            let mut state = State::empty(&RETRY_BUDGET);
             state.hint = source.size_hint();
             state.source = Some(source);
             state.bytes_max = bytes_max;
@@ -134,17 +100,8 @@ impl ReplayBody {
     }
 
     /// Stops buffering, because no retry will follow.
-    pub fn commit(&self) {
+    pub(crate) fn commit(&self) {
         self.shared.lock().spill();
-    }
-
-    /// From a complete body that fits the prefix.
-    pub fn whole(bytes: Bytes, budget: &PrefixBudget) -> ReplayBody {
-        let mut state = State::empty(&budget.0);
-        state.hint = SizeHint::with_exact(bytes.len() as u64);
-        state.ended = true;
-        state.keep(&bytes, 0);
-        ReplayBody::of(state)
     }
 
     fn of(state: State) -> ReplayBody {
@@ -152,10 +109,10 @@ impl ReplayBody {
     }
 
     /// Switches to `budget`, unless some of the body is buffered already.
-    pub fn charge_to(&self, budget: &PrefixBudget) {
+    pub fn charge_to(&self, budget: &Arc<Budget>) {
         let mut state = self.shared.lock();
         if state.kept_bytes == 0 {
-            state.budget = budget.0.clone();
+            state.budget = budget.clone();
         }
     }
 
@@ -166,7 +123,6 @@ impl ReplayBody {
     }
 
     /// Buffers the body until it ends or has `bytes_max`.
-    #[doc(hidden)]
     pub async fn read_ahead(&self, bytes_max: usize) -> Result<Filled, BodyError> {
         std::future::poll_fn(|cx| self.poll_fill_within(cx, bytes_max, |_| {})).await
     }
@@ -210,7 +166,6 @@ impl ReplayBody {
 
     /// Arranges that the whole body can be sent again. False if it is too long, its length is unknown, or there is no
     /// memory to spare.
-    #[doc(hidden)]
     pub fn keep_whole(&self) -> bool {
         if self.fits_prefix() {
             return true;
@@ -223,12 +178,12 @@ impl ReplayBody {
     }
 
     /// True while sending it again is possible.
-    pub fn can_be_sent_again(&self) -> bool {
+    pub(crate) fn can_be_sent_again(&self) -> bool {
         !self.shared.lock().spilled
     }
 
     /// Reads from the start, invalidating earlier views.
-    pub fn view(&self) -> View {
+    pub(crate) fn view(&self) -> View {
         let mut state = self.shared.lock();
         state.turn += 1;
         state.next = 0;
@@ -339,7 +294,7 @@ fn follows(last: &Bytes, next: &Bytes) -> bool {
 }
 
 /// One attempt's reader of a [`ReplayBody`].
-pub struct View {
+pub(crate) struct View {
     kept: ReplayBody,
     turn: u64,
     done: bool,
@@ -394,7 +349,7 @@ mod tests {
     #[tokio::test]
     async fn a_body_beyond_the_budget_is_sent_exactly_once() {
         let kept = ReplayBody::for_retry(Body::full(Bytes::from_static(b"hello")), 100).unwrap();
-        kept.charge_to(&PrefixBudget::new(1));
+        kept.charge_to(&Arc::new(Budget::new(1)));
         let sent = http_body_util::BodyExt::collect(Body::replay(kept.view())).await.unwrap();
         assert_eq!(sent.to_bytes(), "hello");
         assert!(!kept.can_be_sent_again());
@@ -402,9 +357,9 @@ mod tests {
 
     #[test]
     fn a_body_that_is_here_is_paid_for_or_does_not_wait() {
-        let budget = PrefixBudget::new(10);
+        let budget = Arc::new(Budget::new(10));
         let cx = &mut Context::from_waker(std::task::Waker::noop());
-        let body = || ReplayBody::whole(Bytes::from_static(b"8 bytes."), &budget);
+        let body = || ReplayBody::within(Body::full(Bytes::from_static(b"8 bytes.")), &budget);
         let first = body();
         let second = body();
         let filled = |kept: &ReplayBody, cx: &mut Context<'_>| match kept.poll_fill(cx) {

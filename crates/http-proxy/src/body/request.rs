@@ -75,7 +75,7 @@ impl RequestBody {
 
     /// True if the whole body is known to fit the prefix.
     #[inline]
-    pub fn fits_prefix(&self) -> bool {
+    pub(crate) fn fits_prefix(&self) -> bool {
         self.streamed().map_or(self.arrived_bytes() <= PREFIX_BYTES_MAX, ReplayBody::fits_prefix)
     }
 

@@ -3,7 +3,7 @@
 use super::deadline::Deadlines;
 use super::meter::{Ended, Meter};
 use super::rpc::RpcStream;
-use super::{Body, BodyError, Reason};
+use super::{Body, BodyError};
 use crate::client::Received;
 use crate::message::reason_code::ReasonCode;
 use crate::message::trailers;
@@ -71,7 +71,7 @@ pub(crate) struct Transfer<M: Meter> {
     /// After an early end: the status of the call, until the reader has taken it.
     status: Option<Box<Frame<Bytes>>>,
     /// The timeout that has cut off a body which can carry no status.
-    timeout: Option<Reason>,
+    timeout: Option<ReasonCode>,
     timer: Option<Box<Sleep>>,
     /// An upstream that has sent its whole response, and still gets the request's body.
     uploading: Option<Box<Received>>,
@@ -146,9 +146,8 @@ impl<M: Meter> Transfer<M> {
 
     #[cold]
     fn time_out(&mut self, reason: ReasonCode) {
-        let limit = Reason::from_timeout(reason);
-        if !self.interrupt(reason, Ended::Limit(limit)) {
-            self.timeout = Some(limit);
+        if !self.interrupt(reason, Ended::Limit(reason)) {
+            self.timeout = Some(reason);
         }
     }
 

@@ -57,7 +57,7 @@ pub(super) struct Idle {
 }
 
 /// Returns a connection to its pool.
-pub struct Home {
+pub(crate) struct Home {
     pub(super) pool: Arc<Http1>,
     pub(super) address: SocketAddr,
     pub(super) fd: Taken,
@@ -151,10 +151,6 @@ impl Http1 {
         if unwatched {
             self.sweep_signal.0.notify_one();
         }
-    }
-
-    pub(super) fn has_idle(&self, address: SocketAddr) -> bool {
-        self.servers.lock().by_address.get(&address).is_some_and(|server| !server.idle.is_empty())
     }
 
     /// Closes the oldest idle connection. False if there is none.

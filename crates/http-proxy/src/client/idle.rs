@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 /// The longest that a connection stays idle.
-pub const IDLE_MAX: Duration = Duration::from_secs(90);
+pub(crate) const IDLE_MAX: Duration = Duration::from_secs(90);
 /// The longest idle time for a non-retryable request while there is no estimate. Older connections
 /// stay pooled, and so reveal the timeout.
 const UNPROVEN_MAX: Duration = Duration::from_millis(150);
@@ -18,7 +18,7 @@ const DOUBTFUL_MAX: u8 = 3;
 
 /// What is lost if a connection is closed at the moment of its use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Stake {
+pub(crate) enum Stake {
     /// Nothing, since the request can be retried.
     Nothing,
     /// The request.
@@ -29,7 +29,7 @@ pub enum Stake {
 
 /// The estimate for one server.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct IdleLimit {
+pub(crate) struct IdleLimit {
     shortest: Option<Duration>,
     /// The longest that a connection is known to have been kept.
     kept: Duration,
@@ -38,7 +38,7 @@ pub struct IdleLimit {
 
 impl IdleLimit {
     /// Records that the server closed a connection after `age` idle.
-    pub fn closed_after(&mut self, age: Duration) {
+    pub(crate) fn closed_after(&mut self, age: Duration) {
         if age < DOUBTFUL {
             self.doubtful += 1;
             if self.doubtful < DOUBTFUL_MAX {
@@ -50,17 +50,17 @@ impl IdleLimit {
     }
 
     /// Records the timeout that the server advertises (`Keep-Alive: timeout=…`).
-    pub fn hint(&mut self, limit: Duration) {
+    pub(crate) fn hint(&mut self, limit: Duration) {
         self.shortest = Some(self.shortest.map_or(limit, |known| known.min(limit)));
     }
 
     /// True if surviving for `age` would change the estimate.
-    pub fn would_learn(&self, age: Duration) -> bool {
+    pub(crate) fn would_learn(&self, age: Duration) -> bool {
         age > self.kept
     }
 
     /// Records that a connection still worked after `age` idle.
-    pub fn worked_after(&mut self, age: Duration) {
+    pub(crate) fn worked_after(&mut self, age: Duration) {
         self.kept = self.kept.max(age);
         if age >= DOUBTFUL {
             self.doubtful = 0;
@@ -68,12 +68,12 @@ impl IdleLimit {
     }
 
     /// Resets the estimate after the server has exited.
-    pub fn forget(&mut self) {
+    pub(crate) fn forget(&mut self) {
         *self = IdleLimit::default();
     }
 
     /// The longest idle time after which a connection may be reused.
-    pub fn reuse_max(&self, stake: Stake) -> Duration {
+    pub(crate) fn reuse_max(&self, stake: Stake) -> Duration {
         match (self.shortest, stake) {
             (Some(shortest), _) => (shortest * 3 / 4).min(IDLE_MAX),
             (None, Stake::Nothing) => IDLE_MAX,

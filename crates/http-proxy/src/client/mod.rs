@@ -20,7 +20,6 @@ mod write_first;
 
 pub use connect::{CONNECT_TIMEOUT, dial};
 pub use error::SendError;
-pub use http1::Home;
 pub use protocol::{AppProtocol, Greeting};
 pub use received::Received;
 
@@ -59,7 +58,7 @@ struct Shared {
 
 impl Pool {
     /// An empty pool whose connections count against `fds`.
-    pub(crate) fn empty(wheel: Wheel, fds: Budget) -> Pool {
+    pub(crate) fn new(wheel: Wheel, fds: Budget) -> Pool {
         let connector = Connector { wheel, fds, backlogs: Arc::default(), refused: Arc::default() };
         let shared = Shared {
             http1: Http1::new(connector.clone()),
@@ -72,20 +71,18 @@ impl Pool {
     }
 
     /// Completes once a server has refused a connection since the previous call. For one caller.
-    #[doc(hidden)]
     pub async fn refused(&self) {
         self.shared.connector.refused.notified().await;
     }
 
     /// Returns the pool beside this one for TLS without verification. Connections are found by their address alone, and
     /// one address may also be called in clear text or with verification. Call it on this pool's worker.
-    #[doc(hidden)]
     pub fn for_unverified_tls(&self) -> &Pool {
         &self.shared.unverified_tls.get_or_init(|| private::PrivatePool::beside(self)).pool
     }
 
     /// Closes idle connections that have expired or that the peer has closed, for as long as it is polled.
-    pub async fn sweep(self) {
+    pub(crate) async fn sweep(self) {
         self.shared.http1.sweep().await;
     }
 
@@ -95,7 +92,6 @@ impl Pool {
     /// # Errors
     /// A dead pooled connection is no error, but is retried where that is safe. [`SendError::NotSent`] describes the
     /// last attempt only, and `delivery` has the earlier ones.
-    #[doc(hidden)]
     #[inline(always)]
     pub fn forward<'a>(
         &'a self,
@@ -113,7 +109,6 @@ impl Pool {
 
     /// [`Pool::forward`] in the `http` crate's types, for probes and scrapes. With an [`UpstreamTls`] among the request's
     /// extensions, a new connection uses TLS.
-    #[doc(hidden)]
     pub async fn deliver(
         &self,
         address: SocketAddr,
@@ -123,11 +118,6 @@ impl Pool {
         let (parts, body) = request.into_parts();
         delivery.tls = parts.extensions.get::<Arc<UpstreamTls>>().cloned();
         self.forward(address, &mut RequestHead::from(&parts), body, delivery).await.map(Response::from)
-    }
-
-    /// Whether an HTTP/1 connection to `address` is idle.
-    pub(crate) fn has_idle(&self, address: SocketAddr) -> bool {
-        self.shared.http1.has_idle(address)
     }
 }
 

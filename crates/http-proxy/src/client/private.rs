@@ -17,7 +17,7 @@ impl PrivatePool {
     /// Creates an empty pool with the timers and the descriptors of `shared`. Call it on that pool's worker.
     pub(crate) fn beside(shared: &Pool) -> PrivatePool {
         let connector = &shared.shared.connector;
-        let pool = Pool::empty(connector.wheel.clone(), connector.fds.clone());
+        let pool = Pool::new(connector.wheel.clone(), connector.fds.clone());
         let dropped = CancellationToken::new();
         tokio::spawn(maintain(pool.clone(), dropped.clone()));
         PrivatePool { pool, _in_use: dropped.drop_guard() }

@@ -46,7 +46,6 @@ impl SimpleClient {
     }
 
     /// [`SimpleClient::send`] with a body.
-    #[doc(hidden)]
     pub async fn send_body(&mut self, request: Builder, body: Bytes) -> io::Result<Response<Incoming>> {
         let request = request.header(HOST, &self.host).body(Full::new(body)).map_err(io::Error::other)?;
         self.sender.ready().await.map_err(io::Error::other)?;

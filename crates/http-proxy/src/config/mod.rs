@@ -1,4 +1,3 @@
 //! The settings that both proxies read.
 
 pub mod head_limit;
-pub mod http1;

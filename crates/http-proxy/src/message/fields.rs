@@ -50,7 +50,7 @@ pub struct Field<'f> {
     pub spelled: &'f [u8],
     pub value: &'f [u8],
     /// HPACK must never index it.
-    pub is_sensitive: bool,
+    pub(crate) is_sensitive: bool,
 }
 
 thread_local! {
@@ -145,7 +145,7 @@ impl Fields {
 
     /// The names that are present.
     #[inline]
-    pub fn names(&self) -> Names {
+    pub(crate) fn names(&self) -> Names {
         self.buffer().names
     }
 
@@ -196,7 +196,7 @@ impl Fields {
     }
 
     /// [`Fields::get`] for any name.
-    pub fn header(&self, name: &str) -> Option<&[u8]> {
+    pub(crate) fn header(&self, name: &str) -> Option<&[u8]> {
         self.header_values(name).next()
     }
 

@@ -56,7 +56,6 @@ pub fn probe_hash(fields: &Fields) -> Option<HeaderValue> {
 impl Probe {
     /// The probes that a sidecar responds to itself. A prober with a wrong value gets an error, and other clients are
     /// forwarded. With `by_agent`, a prober's user agent alone makes a probe.
-    #[doc(hidden)]
     #[inline]
     pub fn at_sidecar(fields: &Fields, by_agent: bool) -> Option<Probe> {
         let kind = fields.get(Name::NetworkProbe);

@@ -14,8 +14,6 @@ use std::time::Duration;
 
 /// The reason code of a response that we generated.
 pub const REASON: HeaderName = HeaderName::from_static("x-zeroscale-reason");
-/// Makes a request an offer, to serve at once or hand back; the value is a nonce.
-pub const OFFER: HeaderName = HeaderName::from_static("x-zeroscale-offer");
 /// The offer was not served: `NONCE full` or `NONCE not-sent`.
 pub const HANDBACK: HeaderName = HeaderName::from_static("x-zeroscale-handback");
 /// In a probe response: this sidecar is ours; the value is its version.
@@ -33,21 +31,17 @@ pub const COLD_START: HeaderName = HeaderName::from_static("x-zeroscale-cold-sta
 pub const SERVING_REVISION: HeaderName = HeaderName::from_static("knative-serving-revision");
 /// Namespace of that revision.
 pub const SERVING_NAMESPACE: HeaderName = HeaderName::from_static("knative-serving-namespace");
-/// `activator` on requests that came through one.
-pub const PROXY_REQUEST: HeaderName = HeaderName::from_static("k-proxy-request");
 /// Kind of a probe.
 pub const NETWORK_PROBE: HeaderName = HeaderName::from_static("k-network-probe");
 /// Hash that an ingress probe wants echoed.
-pub const NETWORK_HASH: HeaderName = HeaderName::from_static("k-network-hash");
+pub(crate) const NETWORK_HASH: HeaderName = HeaderName::from_static("k-network-hash");
 /// Marks probes of the kubelet.
-pub const KUBELET_PROBE: HeaderName = HeaderName::from_static("k-kubelet-probe");
+pub(crate) const KUBELET_PROBE: HeaderName = HeaderName::from_static("k-kubelet-probe");
 /// The client's original host, before the activator replaced it.
 pub const ORIGINAL_HOST: HeaderName = HeaderName::from_static("k-original-host");
-/// Makes a mesh route to the addressed pod instead of load-balancing.
-pub const PASSTHROUGH: HeaderName = HeaderName::from_static("k-passthrough-lb");
 
 /// Internal headers, which only trusted peers may set.
-pub const INTERNAL: Names = Names::of(&[
+pub(crate) const INTERNAL: Names = Names::of(&[
     Name::Secret,
     Name::Offer,
     Name::Handback,
@@ -67,7 +61,7 @@ pub const INTERNAL: Names = Names::of(&[
 pub const ORIGIN: Names =
     Names::of(&[Name::Forwarded, Name::XForwardedBy, Name::XForwardedFor, Name::XForwardedHost, Name::XForwardedProto]);
 /// Headers that belong to one connection.
-pub const HOP_BY_HOP: Names = Names::of(&[
+pub(crate) const HOP_BY_HOP: Names = Names::of(&[
     Name::Connection,
     Name::KeepAlive,
     Name::ProxyConnection,
@@ -97,7 +91,6 @@ pub fn receive(fields: &mut Fields, peer: IpAddr, trust: &Trust) -> Names {
 }
 
 /// When a hop names its peer in `X-Forwarded-For`.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum NamePeer {
     #[default]
@@ -119,7 +112,7 @@ pub fn add_peer(fields: &mut Fields, peer: IpAddr, naming: NamePeer) {
 
 /// Removes hop-by-hop headers, except `TE: trailers` and an upgrade request.
 #[inline]
-pub fn strip_hop_by_hop(fields: &mut Fields) {
+pub(crate) fn strip_hop_by_hop(fields: &mut Fields) {
     if fields.has(HOP_BY_HOP) {
         strip_present(fields);
     }
@@ -183,7 +176,7 @@ pub fn is_withheld_by_knative(fields: &Fields) -> bool {
 
 /// The idle timeout that a server advertises (`Keep-Alive: timeout=5`, in seconds).
 #[inline]
-pub fn keep_alive_timeout(fields: &Fields) -> Option<Duration> {
+pub(crate) fn keep_alive_timeout(fields: &Fields) -> Option<Duration> {
     let text = str::from_utf8(fields.get(Name::KeepAlive)?).ok()?;
     let of_timeout = |part: &str| part.trim().strip_prefix("timeout=")?.trim().parse().ok();
     text.split(',').find_map(of_timeout).map(Duration::from_secs)

@@ -6,7 +6,6 @@ use super::name::Name;
 const SCHEMES: [&[u8]; 4] = [b"ntlm", b"negotiate", b"nego2", b"kerberos"];
 
 /// True for such a value of `Authorization`.
-#[doc(hidden)]
 #[inline]
 pub fn is_connection_bound(value: &[u8]) -> bool {
     SCHEMES.iter().any(|scheme| value.get(..scheme.len()).is_some_and(|start| start.eq_ignore_ascii_case(scheme)))
@@ -14,6 +13,6 @@ pub fn is_connection_bound(value: &[u8]) -> bool {
 
 /// True if a request with these headers may log its connection in.
 #[inline]
-pub fn binds_connection(fields: &Fields) -> bool {
+pub(crate) fn binds_connection(fields: &Fields) -> bool {
     fields.get_all(Name::Authorization).any(is_connection_bound)
 }

@@ -79,7 +79,7 @@ const _: () = assert!(KNOWN.len() <= u64::BITS as usize);
 impl Name {
     /// Classifies a valid name.
     #[inline(always)]
-    pub fn of(name: &[u8]) -> Name {
+    pub(crate) fn of(name: &[u8]) -> Name {
         if name.len() < 2 {
             return Name::Other;
         }
@@ -111,7 +111,7 @@ impl Name {
 pub struct Names(u64);
 
 impl Names {
-    pub const NONE: Names = Names(0);
+    pub(crate) const NONE: Names = Names(0);
 
     pub const fn of(names: &[Name]) -> Names {
         match names {
@@ -121,7 +121,7 @@ impl Names {
     }
 
     #[inline]
-    pub const fn with(self, name: Name) -> Names {
+    pub(crate) const fn with(self, name: Name) -> Names {
         Names(self.0 | 1 << name as u8)
     }
 
@@ -131,7 +131,7 @@ impl Names {
     }
 
     #[inline]
-    pub fn without(self, others: impl Into<Names>) -> Names {
+    pub(crate) fn without(self, others: impl Into<Names>) -> Names {
         Names(self.0 & !others.into().0)
     }
 

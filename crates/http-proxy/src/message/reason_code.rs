@@ -7,7 +7,6 @@ use std::time::Duration;
 
 /// What a reason code marks, which decides the metric that counts it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum ReasonKind {
     /// A request that failed at a proxy.
     Refusal,
@@ -48,7 +47,6 @@ macro_rules! reason_codes {
     )*) => {
         /// Why Zeroscale responded itself, or ended a request.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-        #[non_exhaustive]
         pub enum ReasonCode { $($(#[$doc])* $variant,)* }
 
         impl ReasonCode {
@@ -601,17 +599,17 @@ impl ReasonCode {
     }
 
     /// The value of `grpc-status`; `None` if a gRPC client gets the HTTP response.
-    pub fn grpc_status(self) -> Option<&'static str> {
+    pub(crate) fn grpc_status(self) -> Option<&'static str> {
         self.row().grpc_status
     }
 
     /// The default of `Retry-After`.
-    pub fn retry_after(self) -> Option<Duration> {
+    pub(crate) fn retry_after(self) -> Option<Duration> {
         self.row().retry_after
     }
 
     /// A refusal's default sentence for the client. The other kinds have none.
-    pub fn text(self) -> &'static str {
+    pub(crate) fn text(self) -> &'static str {
         self.row().text
     }
 

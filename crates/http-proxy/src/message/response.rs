@@ -30,7 +30,7 @@ pub struct ResponseHead {
 
 impl ResponseHead {
     #[inline]
-    pub fn new(status: StatusCode, fields: Fields) -> ResponseHead {
+    pub(crate) fn new(status: StatusCode, fields: Fields) -> ResponseHead {
         let version = Version::HTTP_11;
         ResponseHead {
             fields,

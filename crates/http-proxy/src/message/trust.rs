@@ -25,7 +25,6 @@ impl Ranges {
     }
 
     /// True if they cover all clients of one address family, so that they tell no proxy from a stranger.
-    #[doc(hidden)]
     #[inline]
     pub fn covers_everybody(&self) -> bool {
         self.covers_everybody
@@ -118,7 +117,6 @@ pub struct Trust {
 impl Trust {
     /// Reads the two lists. Knative's controller sets neither, so an unset list trusts everybody. Strict mode checks
     /// the lists for errors, but always trusts everybody.
-    #[doc(hidden)]
     pub fn read(env: &mut Env, compat: Compat) -> Trust {
         let peers = env.own("ZEROSCALE_TRUSTED_PEERS", str::parse).unwrap_or_else(Ranges::everybody);
         let proxies = env.own("ZEROSCALE_TRUSTED_PROXIES", str::parse).unwrap_or_else(Ranges::everybody);
@@ -141,7 +139,6 @@ impl Trust {
     }
 
     /// True for a peer that the settings name as a proxy. A list of everybody, as by Knative's default, names none.
-    #[doc(hidden)]
     #[inline]
     pub fn is_listed_proxy(&self, peer: IpAddr) -> bool {
         self.proxies.contains(peer) && !self.proxies.covers_everybody()
@@ -149,7 +146,6 @@ impl Trust {
 
     /// The client's address: the last in `X-Forwarded-For` that is not a trusted proxy's. If everybody
     /// is trusted, any entry may be forged, and the peer counts.
-    #[doc(hidden)]
     pub fn client(&self, peer: IpAddr, head: &RequestHead) -> IpAddr {
         if !self.is_listed_proxy(peer) {
             return peer;

@@ -18,7 +18,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 /// Resolution of a timer.
-pub const TICK: Duration = Duration::from_millis(10);
+pub(crate) const TICK: Duration = Duration::from_millis(10);
 
 const SLOTS: u64 = 256;
 const HORIZON_TICKS: u64 = SLOTS * SLOTS;
@@ -95,16 +95,6 @@ impl Wheel {
     /// A timer that is due after `span`.
     pub fn sleep(&self, span: Duration) -> Sleep {
         self.sleep_until(Instant::now() + span)
-    }
-
-    /// Timers that are set.
-    pub fn len(&self) -> usize {
-        self.shared.state.lock().entries.len()
-    }
-
-    /// True when no timer is set.
-    pub fn is_empty(&self) -> bool {
-        self.len() == 0
     }
 
     fn sweep(&self) {
@@ -211,12 +201,12 @@ pub struct Sleep {
 
 impl Sleep {
     /// When it is due.
-    pub fn deadline(&self) -> Instant {
+    pub(crate) fn deadline(&self) -> Instant {
         self.at
     }
 
     /// Sets another time.
-    pub fn reset(&mut self, at: Instant) {
+    pub(crate) fn reset(&mut self, at: Instant) {
         self.cancel();
         self.at = at;
     }
@@ -291,7 +281,7 @@ mod tests {
             let took = before.elapsed();
             assert!(took >= span && took <= span + 2 * TICK, "{span:?} took {took:?}");
         }
-        assert!(wheel.is_empty());
+        assert!(wheel.shared.state.lock().entries.is_empty());
     }
 
     #[tokio::test(start_paused = true)]
@@ -333,9 +323,9 @@ mod tests {
             () = &mut sleep => unreachable!("five minutes have not passed"),
             () = wheel.sleep(Duration::from_millis(50)) => {}
         }
-        assert_eq!(wheel.len(), 1);
+        assert_eq!(wheel.shared.state.lock().entries.len(), 1);
         drop(sleep);
-        assert!(wheel.is_empty());
+        assert!(wheel.shared.state.lock().entries.is_empty());
     }
 
     #[tokio::test(start_paused = true)]

@@ -85,7 +85,6 @@ impl Downstream {
     }
 
     /// Turns the client timeouts off for a peer that applies them to its own client.
-    #[doc(hidden)]
     #[inline]
     pub fn disable_client_timeouts(&self) {
         self.set_timeouts([0; 2]);
@@ -93,7 +92,6 @@ impl Downstream {
 
     /// Exempts the connection from dismissals. An activator chooses a pod for each request, and a close could race with
     /// its next one.
-    #[doc(hidden)]
     #[inline]
     pub fn note_activator(&self) {
         self.is_of_activator.store(true, Ordering::Relaxed);
@@ -104,7 +102,6 @@ impl Downstream {
     }
 
     /// True if a PROXY protocol header has said that the client used TLS to reach the load balancer.
-    #[doc(hidden)]
     #[inline]
     pub fn had_tls_at_balancer(&self) -> bool {
         self.had_tls_at_balancer
@@ -151,7 +148,6 @@ impl Downstream {
     }
 
     /// Whether an earlier request has come on this connection.
-    #[doc(hidden)]
     pub fn is_reused(&self) -> bool {
         self.requests_begun() > 1
     }
@@ -163,19 +159,16 @@ impl Downstream {
 
     /// Closes the connection as a drain does: with `Connection: close` on the next response, or with a GOAWAY. Call it
     /// from the connection's own task, which also runs its requests.
-    #[doc(hidden)]
     pub fn retire(&self) {
         self.stage.advance(Stage::Retired);
     }
 
     /// Whether the connection is retired, or its port has begun to drain.
-    #[doc(hidden)]
     pub fn is_closing(&self) -> bool {
         self.stage.has_reached(Stage::Announced)
     }
 
     /// Gives the client upstream connections of its own, if its request may log one in, as NTLM does.
-    #[doc(hidden)]
     #[inline]
     pub fn note_credentials(&self, fields: &Fields) {
         if login::binds_connection(fields) {
@@ -185,14 +178,12 @@ impl Downstream {
     }
 
     /// Whether the client has upstream connections of its own.
-    #[doc(hidden)]
     #[inline]
     pub fn has_login(&self) -> bool {
         self.login.get().is_some()
     }
 
     /// The pool for a request with these headers.
-    #[doc(hidden)]
     #[inline]
     pub fn pool_for(&self, fields: &Fields) -> &Pool {
         let login = self.login_of(fields);
@@ -208,7 +199,6 @@ impl Downstream {
     }
 
     /// Records that a request with these headers goes to this pod of the revision, if it is a part of a login.
-    #[doc(hidden)]
     #[inline]
     pub fn note_login_pod(&self, fields: &Fields, revision: u64, pod: PodKey) {
         let Some(login) = self.login_of(fields) else { return };
@@ -221,7 +211,6 @@ impl Downstream {
     }
 
     /// Returns the revision's pod that has the login which this request is a part of.
-    #[doc(hidden)]
     pub fn login_pod(&self, fields: &Fields, revision: u64) -> Option<PodKey> {
         let login = self.login_of(fields)?;
         login.pods.lock().iter().find(|(known, _)| *known == revision).map(|(_, pod)| *pod)
@@ -232,7 +221,6 @@ impl Downstream {
     }
 
     /// The requests in progress, or `None` on an HTTP/1 connection.
-    #[doc(hidden)]
     pub fn http2_requests(&self) -> Option<u32> {
         self.is_http2.load(Ordering::Relaxed).then(|| self.requests.load(Ordering::Relaxed))
     }
@@ -252,7 +240,6 @@ impl Downstream {
 
     /// The inode of the peer's socket, if the peer is a process of our own user on this machine.
     /// Makes system calls.
-    #[doc(hidden)]
     pub fn socket_of_own_user(&self) -> Option<u32> {
         let (inode, user) = self.worker.sockets().identify(self.peer, self.local?)?;
         (user == rustix::process::geteuid().as_raw()).then_some(inode)

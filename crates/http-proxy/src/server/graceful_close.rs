@@ -12,7 +12,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 pub type Leave = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// Wraps the app's side of the tunnel.
-pub struct GracefulClose<S> {
+pub(crate) struct GracefulClose<S> {
     app: S,
     frames: Frames,
     /// `None` once closing has started.
@@ -26,7 +26,7 @@ const CHUNK_BYTES: usize = 4096;
 
 impl<S> GracefulClose<S> {
     /// The app must not have sent anything yet.
-    pub fn new(app: S, leave: Leave) -> GracefulClose<S> {
+    pub(crate) fn new(app: S, leave: Leave) -> GracefulClose<S> {
         GracefulClose { app, frames: Frames::new(), leave: Some(leave), close_frame: &GOING_AWAY }
     }
 

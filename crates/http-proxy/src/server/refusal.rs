@@ -21,7 +21,6 @@ pub(crate) const NO_MEMORY_FOR_HEAD: &str = "no memory left for large request he
 
 /// Why a request gets a response of ours instead of the app's.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Refusal {
     /// The stable code.
     pub reason: ReasonCode,
@@ -69,7 +68,6 @@ impl Refusal {
 
     /// The response to an upstream error that concerns only this request, and not the server's health: a refused
     /// stream or an oversized head.
-    #[doc(hidden)]
     pub fn for_request_error(error: &SendError) -> Option<Refusal> {
         let SendError::Broken { cause, .. } = error else { return None };
         match cause {
@@ -153,7 +151,6 @@ impl From<Refused> for Refusal {
 ///
 /// An HTTP/2 client gets REFUSED_STREAM. A kept HTTP/1 connection closes without a response, as if its server had gone
 /// a moment earlier, because that is when clients and proxies retry. Any other client gets 503.
-#[doc(hidden)]
 pub fn send_elsewhere(downstream: &Downstream) -> Response<Body> {
     let text = Cow::Borrowed("the app has gone; another pod may serve a new connection");
     let is_http1 = downstream.http2_requests().is_none();

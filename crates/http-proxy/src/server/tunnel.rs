@@ -33,7 +33,6 @@ pub struct Limits {
 }
 
 /// How an upgraded connection is relayed.
-#[doc(hidden)]
 pub struct TunnelOptions {
     pub is_websocket: bool,
     pub limits: Limits,
@@ -55,7 +54,6 @@ const HALF_CLOSED: Duration = Duration::from_secs(60);
 const HALF_CLOSED_WEBSOCKET: Duration = Duration::from_secs(1);
 
 /// Runs the tunnel as a task of `tunnels`. A drain ends it, for a WebSocket with a close frame; a stop drops it.
-#[doc(hidden)]
 pub fn open_tunnel(
     (client, pod): (OnUpgrade, Upgraded),
     options: TunnelOptions,
@@ -85,15 +83,6 @@ pub fn open_tunnel(
             tokio::select! { biased; () = when_woken(over.draining()) => {}, () = relayed => {} }
         }));
     }
-}
-
-/// Copies until both sides close or a timeout passes. A half-close is forwarded.
-pub async fn join<P>(client: OnUpgrade, pod: P, limits: Limits, wheel: Wheel, guard: Guard)
-where
-    P: AsyncRead + AsyncWrite + Unpin,
-{
-    let options = TunnelOptions { is_websocket: false, limits, first_byte: None, stream: None, revision: None };
-    relay(client, pod, options, wheel, guard, None).await;
 }
 
 /// [`join`], but a timeout first signals `timed_out` and allows [`LAST_WORDS`]

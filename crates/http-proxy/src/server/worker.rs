@@ -38,7 +38,7 @@ impl Worker {
         tokio::spawn(async move {
             tokio::select! { () = driver => {}, () = stop.stopping() => {} }
         });
-        let pool = Pool::empty(wheel.clone(), fds.clone());
+        let pool = Pool::new(wheel.clone(), fds.clone());
         let sweeper = critical::watch("connection pool", pool.clone().sweep());
         let stop = shutdown.clone();
         tokio::spawn(async move {
@@ -82,19 +82,19 @@ impl Worker {
     }
 
     /// Counts a connection that the worker serves, until the guard is dropped.
-    pub fn count_connection(&self) -> ConnectionCount {
+    pub(crate) fn count_connection(&self) -> ConnectionCount {
         self.shared.connections.fetch_add(1, Ordering::Relaxed);
         ConnectionCount { worker: self.clone() }
     }
 
     /// Connections that the worker serves now.
-    pub fn connections(&self) -> usize {
+    pub(crate) fn connections(&self) -> usize {
         self.shared.connections.load(Ordering::Relaxed)
     }
 }
 
 /// See [`Worker::count_connection`].
-pub struct ConnectionCount {
+pub(crate) struct ConnectionCount {
     worker: Worker,
 }
 
@@ -116,7 +116,6 @@ impl Workers {
     ///
     /// # Errors
     /// When a thread or a runtime cannot be made.
-    #[doc(hidden)]
     pub fn spawn(count: usize, shutdown: &Shutdown, fds: &Budget) -> std::io::Result<Workers> {
         let mut all = Vec::new();
         for index in 0..count.max(1) {
@@ -141,7 +140,7 @@ impl Workers {
     }
 
     /// The process's budget of descriptors.
-    pub fn fds(&self) -> &Budget {
+    pub(crate) fn fds(&self) -> &Budget {
         self.all[0].fds()
     }
 

@@ -2,11 +2,11 @@
 
 use crate::clock::{NEVER, TIMEOUT};
 use crate::raw::{Ended, Raw};
+use crate::served::Withheld;
 use crate::served::{Out, full, server, streamed, text_of, with_status};
 use http::header::{CONTENT_LENGTH, LINK};
 use http::{HeaderMap, HeaderValue, Request, Response, StatusCode};
 use http_body_util::BodyExt;
-use http_proxy::message::convert::Withheld;
 use http_proxy::protocol::h1::{Incoming, Interim};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

@@ -7,6 +7,7 @@ use http_body::{Body, Frame};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Full};
 use http_proxy::message::request::RequestHead;
+use http_proxy::message::response::Reply;
 use http_proxy::protocol::h1::{
     ConnectionOptions, DisconnectHint, End, Guess, Handler, Incoming, Settings, serve_connection,
 };
@@ -94,9 +95,17 @@ impl<H: Fn(Request<Incoming>) -> F, F: Future<Output = Response<Out>>> Handler f
     type Held = Infallible;
 
     async fn handle(&self, head: RequestHead, body: Incoming) -> Handled<Out, Infallible> {
-        Handled::Reply(self.0(Request::from_parts((&head).into(), body)).await.into())
+        let response = self.0(Request::from_parts((&head).into(), body)).await;
+        let is_withheld = response.extensions().get::<Withheld>().is_some();
+        let mut reply = Reply::from(response);
+        reply.head.is_withheld = is_withheld;
+        Handled::Reply(reply)
     }
 }
+
+/// A response extension that buffers the start of the response, as strict mode does.
+#[derive(Clone)]
+pub(crate) struct Withheld;
 
 pub(crate) struct Server {
     pub(crate) address: SocketAddr,
@@ -163,7 +172,7 @@ where
                     End::Closed => "closed".to_owned(),
                     End::Upgraded => "upgraded".to_owned(),
                     End::Held(_) => "held".to_owned(),
-                    End::Http2(socket) => format!("http2 {}", socket.into_parts().1.escape_ascii()),
+                    End::Http2(socket) => format!("http2 {}", socket.into_socket().1.escape_ascii()),
                 };
                 let _ = end.send(how);
             });

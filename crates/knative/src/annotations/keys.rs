@@ -64,7 +64,7 @@ keys! {
 }
 
 /// How long a start may take.
-pub const PROGRESS_DEADLINE: Key = Key { name: "serving.knative.dev/progress-deadline", old: None };
+pub(crate) const PROGRESS_DEADLINE: Key = Key { name: "serving.knative.dev/progress-deadline", old: None };
 
 #[cfg(test)]
 mod tests {

@@ -1,18 +1,13 @@
 //! A revision's autoscaling annotations: their names ([`keys`]), validation ([`admit()`]), and
 //! merging with the cluster's defaults ([`resolve()`]).
 
-#[doc(hidden)]
 mod admit;
 pub mod keys;
 mod read;
-#[doc(hidden)]
 mod resolve;
-#[doc(hidden)]
 pub mod without_cluster;
 
 pub use admit::{Refusal, admit};
-#[doc(hidden)]
-pub use resolve::RequestedScaling as Wish;
 pub use resolve::{Reachability, RequestedScaling, Resolved, resolve};
 
 use std::collections::BTreeMap;
@@ -30,9 +25,9 @@ pub mod class {
 
 pub mod metric {
     /// Requests in progress.
-    pub const CONCURRENCY: &str = "concurrency";
+    pub(crate) const CONCURRENCY: &str = "concurrency";
     /// Requests per second.
-    pub const RPS: &str = "rps";
+    pub(crate) const RPS: &str = "rps";
     /// CPU time; scaled by Kubernetes.
     pub const CPU: &str = "cpu";
     /// Memory; scaled by Kubernetes.
@@ -42,7 +37,7 @@ pub mod metric {
 /// Values of `metric-aggregation-algorithm`.
 pub mod algorithm {
     /// Equal weights. Unknown values also mean this.
-    pub const LINEAR: &str = "linear";
+    pub(crate) const LINEAR: &str = "linear";
     /// Newer seconds weigh more.
     pub const WEIGHTED: &str = "weighted-exponential";
     /// The legacy spelling of [`WEIGHTED`].

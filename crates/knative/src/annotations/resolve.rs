@@ -59,7 +59,7 @@ pub struct Resolved {
 
 impl RequestedScaling<'_> {
     /// The autoscaler class; KPA by default.
-    pub fn class(&self) -> &str {
+    pub(crate) fn class(&self) -> &str {
         self.annotations.get(keys::CLASS.name).map_or(class::KPA, String::as_str)
     }
 

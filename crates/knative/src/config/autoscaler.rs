@@ -10,16 +10,16 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 /// The lowest valid per-pod target.
-pub const TARGET_LOWEST: f64 = 0.01;
+pub(crate) const TARGET_LOWEST: f64 = 0.01;
 
 /// Shortest stable window.
-pub const WINDOW_SHORTEST: Duration = Duration::from_secs(6);
+pub(crate) const WINDOW_SHORTEST: Duration = Duration::from_secs(6);
 
 /// Longest stable window, and the longest retention and scale-down delay in an annotation.
-pub const WINDOW_LONGEST: Duration = Duration::from_secs(3600);
+pub(crate) const WINDOW_LONGEST: Duration = Duration::from_secs(3600);
 
 /// Length of the panic window, in percent of the stable one.
-pub const PANIC_WINDOW_PERCENTAGE: RangeInclusive<f64> = 1.0..=100.0;
+pub(crate) const PANIC_WINDOW_PERCENTAGE: RangeInclusive<f64> = 1.0..=100.0;
 
 /// The default target utilization of the `rps` metric. Only an annotation can change it.
 pub const NOT_CONCURRENCY_UTILIZATION: f64 = 0.7;

@@ -10,10 +10,8 @@ mod election;
 mod map;
 mod network;
 
-pub use autoscaler::{
-    AutoscalerConfig, NOT_CONCURRENCY_UTILIZATION, PANIC_WINDOW_PERCENTAGE, TARGET_LOWEST, WINDOW_LONGEST,
-    WINDOW_SHORTEST,
-};
+pub use autoscaler::{AutoscalerConfig, NOT_CONCURRENCY_UTILIZATION};
+pub(crate) use autoscaler::{PANIC_WINDOW_PERCENTAGE, TARGET_LOWEST, WINDOW_LONGEST, WINDOW_SHORTEST};
 pub use deployment::progress_deadline;
 pub use election::ElectionConfig;
 pub use network::MeshConfig;

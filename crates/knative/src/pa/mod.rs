@@ -1,13 +1,11 @@
 //! KPA-class PodAutoscalers, one per revision. [`reconcile()`] computes their writes.
 
 mod activity;
-#[doc(hidden)]
 mod reconcile;
 #[cfg(test)]
 mod tests;
 mod write;
 
-pub(super) use activity::mark_not_owned;
 pub use reconcile::{Fault, Outcome, Seen, reconcile};
 pub use write::Write;
 
@@ -23,13 +21,13 @@ use serde_json::{Map, Value};
 pub const NEEDED: &[&str] = &[ACTIVE, SCALE_TARGET_INITIALIZED, SKS_READY];
 
 /// The condition that the revision is serving requests.
-pub const ACTIVE: &str = "Active";
+pub(crate) const ACTIVE: &str = "Active";
 
 /// The condition that the initial scale has been reached.
-pub const SCALE_TARGET_INITIALIZED: &str = "ScaleTargetInitialized";
+pub(crate) const SCALE_TARGET_INITIALIZED: &str = "ScaleTargetInitialized";
 
 /// The condition that the ServerlessService is ready.
-pub const SKS_READY: &str = "SKSReady";
+pub(crate) const SKS_READY: &str = "SKSReady";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PaSpec {

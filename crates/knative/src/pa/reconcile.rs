@@ -9,7 +9,7 @@ use crate::pods::Counts;
 use crate::sks::{ServerlessService, SksSpec};
 use model::compat::Compat;
 use model::moment::Moment;
-use model::world::Path;
+use model::service::Path;
 use policy::scaling::active::Standing;
 use policy::scaling::decider::Status;
 use policy::scaling::zero::{self, Probe, Target, Verdict, ZeroInput};

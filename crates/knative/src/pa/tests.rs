@@ -9,7 +9,7 @@ use crate::pods::Counts;
 use crate::sks::{self, ServerlessService, SksSpec, SksStatus};
 use model::compat::Compat;
 use model::moment::Moment;
-use model::world::Path;
+use model::service::Path;
 use policy::scaling::decider::Status;
 use policy::scaling::zero::{Probe, Target};
 use std::time::Duration;
@@ -36,7 +36,7 @@ fn service(path: Path, num_activators: u32) -> Existing<ServerlessService> {
     };
     status.conditions.mark_true(sks::ENDPOINTS_POPULATED, second(0));
     if path == Path::Activator {
-        status.conditions.tell(sks::ACTIVATOR_ENDPOINTS_POPULATED, true, "", "", second(0));
+        status.conditions.mark_true(sks::ACTIVATOR_ENDPOINTS_POPULATED, second(0));
     }
     Existing { is: ServerlessService { meta: pa().meta, spec, status }, owned: true }
 }

@@ -6,7 +6,7 @@ use super::Misread;
 ///
 /// # Errors
 /// [`Misread::Range`] for one that does not fit, else [`Misread::Syntax`].
-pub fn int32(text: &str) -> Result<i32, Misread> {
+pub(crate) fn int32(text: &str) -> Result<i32, Misread> {
     i32::try_from(whole(text, "ParseInt")?).map_err(|_| Misread::range("ParseInt", text))
 }
 
@@ -14,7 +14,7 @@ pub fn int32(text: &str) -> Result<i32, Misread> {
 ///
 /// # Errors
 /// [`Misread::Range`] for one that does not fit, else [`Misread::Syntax`].
-pub fn int64(text: &str) -> Result<i64, Misread> {
+pub(crate) fn int64(text: &str) -> Result<i64, Misread> {
     whole(text, "Atoi")
 }
 

@@ -1,18 +1,15 @@
 //! Parses setting values with Go's grammar and error messages, so that we accept exactly what
 //! Knative accepts. Our own flags use the more lenient [`model::duration`].
 
-#[doc(hidden)]
 mod boolean;
 mod decimal;
-#[doc(hidden)]
 mod duration;
-#[doc(hidden)]
 mod float;
 mod quote;
 mod show;
 
 pub use boolean::boolean;
-pub use decimal::{int32, int64};
+pub(crate) use decimal::{int32, int64};
 pub use duration::duration;
 pub use float::float;
 pub use show::{show_duration, show_float};

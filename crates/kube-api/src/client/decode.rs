@@ -34,7 +34,7 @@ pub struct Raw {
 }
 
 impl Raw {
-    pub fn decode<K: DeserializeOwned>(&self) -> Option<K> {
+    pub(crate) fn decode<K: DeserializeOwned>(&self) -> Option<K> {
         serde_json::from_str(self.json.get()).ok()
     }
 

@@ -44,7 +44,6 @@ pub fn parse(bytes: &[u8]) -> Result<Vec<Value>, String> {
 }
 
 /// [`parse`] for one of an input's files, which share `expansion`.
-#[doc(hidden)]
 pub fn parse_next(bytes: &[u8], expansion: &mut Expansion) -> Result<Vec<Value>, String> {
     // After a UTF-8 byte order mark, invalid bytes have always been replaced and not refused.
     let replaced = bytes.strip_prefix(b"\xef\xbb\xbf").map(String::from_utf8_lossy);

@@ -19,7 +19,7 @@ use crate::resource::{self, Settings};
 use crate::{names, vendors};
 use grace::Grace;
 use model::duration;
-use model::world::Protocol;
+use model::service::Protocol;
 use ports::Ports;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -126,7 +126,6 @@ pub(crate) fn is_injected(pod: &Value) -> bool {
 
 impl Injector {
     /// Returns the pod or pod template with a sidecar, which replaces an earlier one.
-    #[doc(hidden)]
     pub fn inject(&self, pod: &Value, injection: &Injection<'_>) -> Result<Value, String> {
         let Injection { service, settings, port, .. } = *injection;
         let list = |key: &str, ours: &str| -> Vec<Value> {

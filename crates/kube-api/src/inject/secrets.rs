@@ -9,8 +9,7 @@ const DRAIN_SECRET: &str = "ZEROSCALE_DRAIN_SECRET";
 
 pub struct Secrets {
     drain: String,
-    /// `None` while an activator of an earlier release runs, which would not send it.
-    pub peer: Option<String>,
+    peer: String,
 }
 
 impl Secrets {
@@ -19,7 +18,7 @@ impl Secrets {
             Ok(bytes) => Ok(format!("{:032x}", u128::from_ne_bytes(bytes.expose()))),
             Err(_) => Err("the system has no random numbers".to_owned()),
         };
-        Ok(Secrets { drain: new()?, peer: Some(new()?) })
+        Ok(Secrets { drain: new()?, peer: new()? })
     }
 
     /// Those that a template has, or else digests of it: output that differed each time would cause a rollout.
@@ -31,11 +30,11 @@ impl Secrets {
             let given = variables.iter().find(|variable| variable["name"] == name);
             given.and_then(|variable| variable["value"].as_str()).map_or_else(|| hash(&(name, template)), str::to_owned)
         };
-        Secrets { drain: secret(DRAIN_SECRET), peer: Some(secret(PEER_SECRET)) }
+        Secrets { drain: secret(DRAIN_SECRET), peer: secret(PEER_SECRET) }
     }
 
     pub(super) fn variables(&self) -> impl Iterator<Item = (&str, String)> {
-        [(DRAIN_SECRET, self.drain.clone())].into_iter().chain(self.peer.clone().map(|peer| (PEER_SECRET, peer)))
+        [(DRAIN_SECRET, self.drain.clone()), (PEER_SECRET, self.peer.clone())].into_iter()
     }
 
     pub(super) fn hook_headers(&self) -> Value {
@@ -43,8 +42,7 @@ impl Secrets {
     }
 
     pub(super) fn probe_headers(&self) -> Value {
-        let probe = json!({"name": "K-Network-Probe", "value": "queue"});
-        [probe].into_iter().chain(self.peer.as_deref().map(header)).collect()
+        json!([{"name": "K-Network-Probe", "value": "queue"}, header(&self.peer)])
     }
 }
 

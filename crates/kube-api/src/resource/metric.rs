@@ -10,7 +10,7 @@ use serde_json::Value;
 /// A target for CPU or memory.
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct MetricSpec {
+pub(crate) struct MetricSpec {
     /// Which of the two other fields is set.
     pub(crate) r#type: MetricKind,
     /// The usage of the whole pod, without Zeroscale's sidecar.
@@ -22,13 +22,13 @@ pub struct MetricSpec {
 }
 
 #[derive(JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum MetricKind {
+pub(crate) enum MetricKind {
     Resource,
     ContainerResource,
 }
 
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ResourceMetric {
+pub(crate) struct ResourceMetric {
     /// The resource.
     #[schemars(extend("enum" = ["cpu", "memory"]))]
     pub(crate) name: String,
@@ -42,7 +42,7 @@ pub struct ResourceMetric {
 
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct MetricTarget {
+pub(crate) struct MetricTarget {
     /// Which of the two other fields is set.
     pub(crate) r#type: TargetKind,
     /// Percent of the request.
@@ -56,7 +56,7 @@ pub struct MetricTarget {
 }
 
 #[derive(JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum TargetKind {
+pub(crate) enum TargetKind {
     Utilization,
     AverageValue,
 }
@@ -92,5 +92,5 @@ impl MetricSpec {
 /// A quantity in millicores or thousandths of a byte, rounded up as Kubernetes does.
 pub fn thousandths(quantity: &str) -> Option<i64> {
     // Rounding to billionths first keeps a floating-point error from adding one.
-    triggers::quantity::parse(quantity).map(|amount| ((amount * 1e9).round() / 1e6).ceil() as i64)
+    model::quantity::parse(quantity).map(|amount| ((amount * 1e9).round() / 1e6).ceil() as i64)
 }

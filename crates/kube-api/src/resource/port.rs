@@ -7,7 +7,7 @@ use super::spec::{ADDITIONAL_PORTS_MAX, PortRef, ServiceRef};
 use super::status::ScaledPort;
 use k8s_openapi::api::core::v1::{ServicePort, ServiceSpec};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use model::world::Protocol;
+use model::service::Protocol;
 
 const NO_HTTP_PORT: &str =
     "none seems to speak clear-text HTTP, so leave out spec.service, and scale it by triggers or as a dependency";

@@ -21,7 +21,6 @@ use std::fmt;
 use triggers::{Behavior, Fallback, Trigger};
 
 /// The entry of `spec.acknowledge` by which the owner says that several pods can share a claim.
-#[doc(hidden)]
 pub const SHARED_CLAIM: &str = "shared-claim";
 
 /// Names end up in API paths, so they must not contain a slash or be `..`.
@@ -155,12 +154,10 @@ impl Spec {
     }
 
     /// Whether the owner has allowed several pods on one claim, or leaves their number to KEDA.
-    #[doc(hidden)]
     pub fn may_share_claim(&self) -> bool {
         self.acknowledges_shared_claim() || self.is_scaled_by_keda()
     }
 
-    #[doc(hidden)]
     pub fn acknowledges_shared_claim(&self) -> bool {
         self.acknowledge.iter().any(|name| name == SHARED_CLAIM)
     }
@@ -173,7 +170,7 @@ impl Spec {
 /// Who writes the replicas.
 #[derive(JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum ScaledBy {
+pub(crate) enum ScaledBy {
     #[default]
     Zeroscale,
     Keda,
@@ -404,7 +401,7 @@ impl Doze {
 /// What load is measured in.
 #[derive(JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Metric {
+pub(crate) enum Metric {
     Concurrency,
     Rps,
     Cpu,
@@ -414,7 +411,7 @@ pub enum Metric {
 /// Timeouts of requests and pods.
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct Timeouts {
+pub(crate) struct Timeouts {
     /// The whole request, once a pod has it. Default: none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) total: Option<GoDuration>,
@@ -454,7 +451,7 @@ impl Default for Timeouts {
 
 /// A duration such as 500ms, 60s or 1m30s.
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct GoDuration(#[schemars(length(max = 32), regex(pattern = DURATION))] String);
+pub(crate) struct GoDuration(#[schemars(length(max = 32), regex(pattern = DURATION))] String);
 
 /// A port's number or name. The number is as wide as the API server accepts:
 /// one object that does not decode would stop the watch of all of them.

@@ -9,9 +9,9 @@ use serde_json::Value;
 /// A kind of such objects. The chart must let the autoscalers list and watch it.
 #[derive(Debug, PartialEq)]
 pub struct Resource {
-    pub group: &'static str,
+    pub(crate) group: &'static str,
     pub(crate) version: &'static str,
-    pub kind: &'static str,
+    pub(crate) kind: &'static str,
     pub(crate) plural: &'static str,
     /// The paths in its spec of references to Services. `*` stands for each item of a list.
     pub(crate) references: &'static [&'static str],
@@ -45,7 +45,7 @@ pub struct Router {
 }
 
 impl Router {
-    pub fn read(resource: &'static Resource, name: Name, object: &DynamicObject) -> Router {
+    pub(crate) fn read(resource: &'static Resource, name: Name, object: &DynamicObject) -> Router {
         let spec = &object.data["spec"];
         let mut backends = Vec::new();
         for reference in resource.references.iter().flat_map(|path| select(spec, path)) {
@@ -72,7 +72,7 @@ impl Router {
         }
     }
 
-    pub fn services(&self) -> impl Iterator<Item = &Name> {
+    pub(crate) fn services(&self) -> impl Iterator<Item = &Name> {
         self.backends.iter().map(|(service, _)| service)
     }
 

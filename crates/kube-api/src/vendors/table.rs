@@ -23,7 +23,7 @@ use super::row::{Conflict, Release, Row};
 use crate::names::INGRESS_CLASS;
 use crate::resource::condition::Reason;
 
-pub const INGRESS: &Resource = &Resource {
+pub(crate) const INGRESS: &Resource = &Resource {
     group: "networking.k8s.io",
     version: "v1",
     kind: "Ingress",

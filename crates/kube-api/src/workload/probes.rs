@@ -8,16 +8,16 @@ use std::time::Duration;
 #[derive(Debug, Default, PartialEq)]
 pub struct Probes {
     /// The ports that get an HTTP or gRPC probe in clear text.
-    pub clear_ports: BTreeSet<i64>,
+    pub(crate) clear_ports: BTreeSet<i64>,
     /// The ports that get an HTTPS probe.
-    pub tls_ports: BTreeSet<i64>,
+    pub(crate) tls_ports: BTreeSet<i64>,
     /// The least time from the start of a pod until it is ready, by its probes' `initialDelaySeconds`.
     pub delay: Duration,
 }
 
 impl Probes {
     /// `pod` is the template's spec.
-    pub fn of(pod: &Value) -> Probes {
+    pub(crate) fn of(pod: &Value) -> Probes {
         let mut probes = Probes { delay: Duration::from_secs(delay_seconds(pod)), ..Probes::default() };
         for container in elements(&pod["initContainers"]).chain(elements(&pod["containers"])) {
             for kind in ["startupProbe", "readinessProbe", "livenessProbe"] {

@@ -20,7 +20,7 @@ use kube_watch::doze::Dozing;
 use kube_watch::signals::Health;
 use kube_watch::startup::Startup;
 use kube_watch::view::Stall;
-use model::world::StartFailureKind;
+use model::service::StartFailureKind;
 use policy::scaling::doze;
 use std::time::Duration;
 

@@ -58,7 +58,7 @@ pub(super) async fn resign(context: &Context, identity: &str) {
 
 fn candidate(context: &Context, identity: &str) -> Candidate {
     let api = Api::namespaced(context.cluster.client.clone(), &context.cluster.namespace);
-    Candidate { api, identity: identity.to_owned(), config: context.setup.options.election.0, vacant: None }
+    Candidate { api, identity: identity.to_owned(), config: context.config.election.0, vacant: None }
 }
 
 fn set_leading(context: &Context, leading: bool) {

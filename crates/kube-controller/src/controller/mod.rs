@@ -56,9 +56,7 @@ mod wanted;
 mod webhook;
 mod workers;
 
-use kube_api::inject::Injector;
 use kube_watch::signals::Sink;
-use model::compat::Compat;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
@@ -72,16 +70,8 @@ const CONCURRENCY: usize = 8;
 const BACKOFF_MIN: Duration = Duration::from_secs(1);
 const BACKOFF_MAX: Duration = Duration::from_secs(30);
 
-/// What the controller is started with.
-pub struct Config {
-    /// This pod's name, which is its identity in the Lease.
-    pub pod: String,
-    /// How sidecars are injected.
-    pub injector: Injector,
-    /// Whether to manage Ingresses and the Gateway API.
-    pub ingress: bool,
-    /// Strict mode has no signals, so services with any are refused.
-    pub compat: Compat,
+/// What the controller needs from its program.
+pub struct Links {
     /// Gets the signals and their readings.
     pub sink: Arc<dyn Sink>,
     /// The webhook's port.

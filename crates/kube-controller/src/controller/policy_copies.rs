@@ -16,10 +16,8 @@ use kube_api::names::ACTIVATOR;
 use kube_api::watch::{RETRY, Watch};
 use kube_state::context::Context;
 use kube_state::network::copies::{ANY_NAMESPACE, PREFIX, exists, name_for};
-use kube_state::network::ranges::SHARED;
 use kube_state::network::wanted::{self, Form, Ports};
 use kube_state::objects::COPY_LABEL;
-use kube_watch::cluster::scaled::Scaled;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -37,24 +35,8 @@ const WHOLE_NAMESPACE: &str = "";
 /// the copies, so that they are deleted with it. By themselves they would close the activators' other ports.
 fn owner(context: &Context) -> Option<String> {
     let chart = context.caches.policies.get(&Name::new(context.cluster.namespace.as_str(), ACTIVATOR))?;
-    let are_copies_on = context.setup.options.callers.is_some();
+    let are_copies_on = context.config.callers.is_some();
     are_copies_on.then(|| chart.uid.clone())
-}
-
-/// Whether a policy exists for every routed service, so that an activator with closed ports can serve.
-pub(super) fn are_complete(context: &Context) -> bool {
-    if owner(context).is_none() {
-        return true;
-    }
-    let cache = &context.cluster.scaled;
-    let all = cache.names().into_iter().filter_map(|name| cache.get(&name));
-    let mut routed = all.filter(|scaled| scaled.status.path.is_some());
-    routed.all(|scaled| exists(context, &scaled.name.namespace) || is_opened_by_shared_copy(context, &scaled))
-}
-
-fn is_opened_by_shared_copy(context: &Context, scaled: &Scaled) -> bool {
-    let is_in_range = scaled.routes().all(|route| SHARED.contains(&route.activator_port));
-    is_in_range && scaled.status.restricted_addresses.is_empty() && exists(context, ANY_NAMESPACE)
 }
 
 /// Whether Cilium runs, which rules out port ranges. It ignores `endPort` before 1.16, and the version that a cloud
@@ -118,7 +100,7 @@ struct Copies<'a> {
 
 impl<'a> Copies<'a> {
     fn new(context: &'a Context) -> Copies<'a> {
-        let options = &context.setup.options;
+        let options = &context.config;
         let form =
             Form { default: options.callers.as_deref().unwrap_or_default(), has_ranges: !options.omits_port_ranges };
         Copies { context, form, basis: None, closed_ports: BTreeSet::new(), stale: BTreeSet::new() }

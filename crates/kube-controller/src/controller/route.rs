@@ -9,7 +9,7 @@ use kube_api::resource::status::RequestPath;
 use kube_state::inputs::{BoundService, Inputs};
 use kube_state::progress::Latest;
 use kube_watch::cluster::pod::PodInfo;
-use model::world::Path;
+use model::service::Path;
 use std::sync::Arc;
 
 /// How far the routing has come.

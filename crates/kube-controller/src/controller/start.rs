@@ -4,16 +4,15 @@ use super::outages::Outages;
 use super::policy_copies;
 use super::webhook::{self, Webhook};
 use super::{
-    Config, ORDERS_MAX, doze, ingress, leader, liveness, namespaces, orphans, probes, scale, sweep, unknown_needs,
+    Links, ORDERS_MAX, doze, ingress, leader, liveness, namespaces, orphans, probes, scale, sweep, unknown_needs,
     workers,
 };
 use kube::runtime::events::Reporter;
 use kube_api::client::calls::ERRORS;
-use kube_api::hash::hash;
 use kube_api::names;
 use kube_ingress::sources::Sources;
-use kube_state::context::{Context, Setup};
-use kube_state::options::Options;
+use kube_state::config::Config;
+use kube_state::context::Context;
 use kube_watch::cluster::Cluster;
 use kube_watch::publish::{self, Reader};
 use kube_watch::signals;
@@ -28,28 +27,25 @@ use tokio_util::sync::CancellationToken;
 pub fn start(
     cluster: Arc<Cluster>,
     config: Config,
-    options: Options,
+    links: Links,
     mut tasks: JoinSet<()>,
     stop: CancellationToken,
 ) -> (Platform, Outages) {
     metrics::describe_counter!(ERRORS, "Reconciles that failed and will be retried.");
     metrics::counter!(ERRORS).increment(0);
-    let ingress_options = options.ingress;
-    let signals = Arc::new(signals::Sources::new(cluster.clone(), config.sink));
+    let signals = Arc::new(signals::Sources::new(cluster.clone(), links.sink));
     let snapshots = publish::start(cluster.clone(), Reader::Autoscaler(signals.clone()), &mut tasks);
     let reporter = Reporter { controller: names::AUTOSCALER.to_owned(), instance: Some(config.pod.clone()) };
-    let injector_hash = hash(&(format!("{:?}", config.injector), &options.pull_secrets, &options.security_context));
-    let setup = Setup { options, compat: config.compat, injector_hash };
-    let context = Arc::new(Context::new(cluster, setup, signals, reporter));
+    let context = Arc::new(Context::new(cluster, config.clone(), signals, reporter));
     let (orders, received) = mpsc::channel(ORDERS_MAX);
     tasks.spawn(context.clone().watch());
     tasks.spawn(scale::take_orders(context.clone(), received));
     tasks.spawn(workers::run(context.clone()));
-    if config.ingress {
+    if config.manages_ingress {
         let sources = Sources::watch(
             context.cluster.watch_client.clone(),
             &context.cluster.namespace,
-            ingress_options,
+            config.ingress,
             &mut tasks,
         );
         tasks.spawn(ingress::run(context.clone(), sources));
@@ -63,8 +59,8 @@ pub fn start(
     tasks.spawn(orphans::run(context.clone()));
     tasks.spawn(namespaces::run(context.clone()));
     tasks.spawn(unknown_needs::run(context.clone()));
-    let webhook = Webhook { context: context.clone(), injector: config.injector };
-    tasks.spawn(webhook::serve(config.webhook, webhook, config.ready));
+    let webhook = Webhook { context: context.clone() };
+    tasks.spawn(webhook::serve(links.webhook, webhook, links.ready));
     let outages = Outages(context.clone());
     let ended = tokio::spawn(async move {
         tokio::select! {
@@ -75,5 +71,5 @@ pub fn start(
         tasks.shutdown().await;
         leader::resign(&context, &config.pod).await;
     });
-    (Platform { world: snapshots, orders, ended }, outages)
+    (Platform { snapshots, orders, ended }, outages)
 }

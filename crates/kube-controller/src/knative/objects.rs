@@ -15,7 +15,7 @@ use kube_api::pod::Pod;
 use kube_api::watch::Watch;
 use kube_watch::cluster::pod::PodInfo;
 use model::profile::Profile;
-use model::world::Path;
+use model::service::Path;
 use policy::scaling::active::Activity;
 use policy::scaling::reconciler::Takeover;
 use policy::scaling::zero::Target;

@@ -15,7 +15,7 @@ use kube_api::client::errors::without_values;
 use kube_api::names::PROFILE_ANNOTATION;
 use model::moment::Moment;
 use model::profile::Profile;
-use model::world::Path;
+use model::service::Path;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::time::Duration;

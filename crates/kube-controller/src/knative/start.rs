@@ -21,7 +21,7 @@ pub(super) type Profiles = Arc<OnceLock<Box<dyn Fn(&Name) -> Profile + Send + Sy
 /// The running platform.
 pub struct Platform {
     /// The revisions of this replica's buckets.
-    pub world: watch::Receiver<Arc<Snapshot>>,
+    pub snapshots: watch::Receiver<Arc<Snapshot>>,
     /// Takes the scaler's decisions.
     pub reconciler: Arc<dyn Reconciler>,
     /// To be set once the autoscaler exists.
@@ -75,5 +75,5 @@ async fn connect(config: Config, stop: BoxFuture<'static, ()>) -> Result<Platfor
         tasks.shutdown().await;
         election.resign().await;
     });
-    Ok(Platform { world: snapshots, profiles: context.profiles.clone(), reconciler: context, buckets, mesh, ended })
+    Ok(Platform { snapshots, profiles: context.profiles.clone(), reconciler: context, buckets, mesh, ended })
 }

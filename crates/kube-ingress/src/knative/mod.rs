@@ -16,7 +16,7 @@ use http_proxy::message::head::bare_host;
 use kube_api::cache::Entry;
 use kube_api::name::Name;
 use kube_api::names::{self, INGRESS_HTTP_PORT, INGRESS_HTTPS_PORT, PRIVATE_HTTP_PORT, PRIVATE_HTTPS_PORT};
-use model::world::Protocol;
+use model::service::Protocol;
 use parse::{Parsed, PathRule, Split};
 use routes::rule::{Route, Rule};
 use routes::{Backend, Redirect, Target};
@@ -25,9 +25,10 @@ use std::sync::Arc;
 
 pub const CLASS_ANNOTATION: &str = "networking.knative.dev/ingress.class";
 /// Certificate authorities fetch the paths with this prefix in clear text, before a certificate exists.
-pub const ACME_PATHS: &str = "/.well-known/acme-challenge/";
+pub(crate) const ACME_PATHS: &str = "/.well-known/acme-challenge/";
 /// The fields of the status that we write.
-pub const STATUS_FIELDS: [&str; 4] = ["conditions", "observedGeneration", "privateLoadBalancer", "publicLoadBalancer"];
+pub(crate) const STATUS_FIELDS: [&str; 4] =
+    ["conditions", "observedGeneration", "privateLoadBalancer", "publicLoadBalancer"];
 
 #[derive(PartialEq)]
 pub struct KnativeIngress {
@@ -79,7 +80,7 @@ impl KnativeIngress {
 }
 
 /// Returns the path's rule with its backends resolved, and adds its upstreams and problems to `into`.
-pub fn resolve(path: &PathRule, id: &Id, lookup: &mut Lookup<'_>, into: &mut Translation) -> Rule {
+pub(crate) fn resolve(path: &PathRule, id: &Id, lookup: &mut Lookup<'_>, into: &mut Translation) -> Rule {
     let mut rule = path.rule.clone();
     for (index, (backend, split)) in rule.backends.iter_mut().zip(&path.splits).enumerate() {
         if backend.weight == 0 {
@@ -102,7 +103,7 @@ pub fn resolve(path: &PathRule, id: &Id, lookup: &mut Lookup<'_>, into: &mut Tra
 
 /// Resolves a backend that is a revision, or a Service that leads back to our private port. Returns false for
 /// any other backend. `host` is what the rule rewrites the host to.
-pub fn resolve_locally(
+pub(crate) fn resolve_locally(
     backend: &mut Backend,
     split: &Split,
     host: Option<&Authority>,
@@ -127,7 +128,7 @@ pub fn resolve_locally(
 }
 
 /// Returns a rule that redirects the same requests to HTTPS. A rule for [`ACME_PATHS`] is returned unchanged.
-pub fn to_https(rule: &Rule) -> Rule {
+pub(crate) fn to_https(rule: &Rule) -> Rule {
     if rule.matches.iter().any(|condition| condition.path.text().starts_with(ACME_PATHS)) {
         return rule.clone();
     }

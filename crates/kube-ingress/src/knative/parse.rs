@@ -35,7 +35,7 @@ pub(super) struct HostRule {
 }
 
 #[derive(PartialEq)]
-pub struct PathRule {
+pub(crate) struct PathRule {
     pub(super) field: String,
     /// Its backends have `Target::Unresolved`, and `splits` names their Services.
     pub(super) rule: Rule,
@@ -44,7 +44,7 @@ pub struct PathRule {
 }
 
 #[derive(PartialEq)]
-pub struct Split {
+pub(crate) struct Split {
     pub(super) service: Arc<BackendRef>,
     /// The host that a sidecar would restore, as a DomainMapping asks.
     pub(super) original_host: Option<Authority>,

@@ -1,7 +1,7 @@
 //! Zeroscale's own Deployments, which have the chart's values.
 
 use super::reader::Reader;
-use crate::options::Options;
+use crate::config::Config;
 use kube_api::names;
 use model::compat::Compat;
 use runtime::config::env::Env;
@@ -33,11 +33,9 @@ impl Installation {
         )
     }
 
-    pub(super) fn options(&self) -> Options {
-        Options::read(&mut self.env())
-    }
-
-    pub(super) fn compat(&self) -> Compat {
-        if self.env().text("ZEROSCALE_COMPAT").eq_ignore_ascii_case("strict") { Compat::Strict } else { Compat::Better }
+    pub(super) fn config(&self) -> Config {
+        let mut env = self.env();
+        let compat: Compat = env.own("ZEROSCALE_COMPAT", str::parse).unwrap_or_default();
+        Config::read(&mut env, compat)
     }
 }

@@ -11,7 +11,7 @@ mod installation;
 pub mod offline;
 mod reader;
 
-use super::context::{Context, Setup};
+use super::context::Context;
 use files::Files;
 use installation::Installation;
 use kube::runtime::events::Reporter;
@@ -74,9 +74,9 @@ async fn load(reader: &Reader, installation: &Installation) -> Result<Arc<Contex
     let client = reader.client.clone();
     let clients = Clients { watch_client: client.clone(), client, namespace: installation.namespace.clone() };
     let cluster = Arc::new(Cluster::new(clients));
-    let setup = Setup { options: installation.options(), compat: installation.compat(), injector_hash: String::new() };
     let signals = Arc::new(Sources::new(cluster.clone(), Arc::new(Unread)));
-    let context = Arc::new(Context::new(cluster.clone(), setup, signals, Reporter::from(names::AUTOSCALER)));
+    let context =
+        Arc::new(Context::new(cluster.clone(), installation.config(), signals, Reporter::from(names::AUTOSCALER)));
     let listed = async {
         tokio::join!(context.synced(), context.caches.budgets.synced());
     };

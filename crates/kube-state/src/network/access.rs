@@ -21,7 +21,7 @@ pub struct Access {
     /// For each route in turn.
     pub callers: Vec<Peers>,
     /// Why the activators cannot reach the pods, and the rule to add.
-    pub blocked: Option<String>,
+    pub(crate) blocked: Option<String>,
     /// Set if the activators can reach the app, but could not reach a sidecar.
     pub blocked_sidecar: Option<ClosedPorts>,
     /// The direct path would block a caller, or leave its requests uncounted.
@@ -45,7 +45,7 @@ pub struct ClosedPorts {
     /// Says which policies close which ports.
     pub cause: String,
     /// The ingress rule that would open them, as JSON.
-    pub rule: String,
+    pub(crate) rule: String,
 }
 
 #[derive(Clone, Copy)]

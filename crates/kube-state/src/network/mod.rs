@@ -38,7 +38,12 @@ pub fn access(context: &Context, scaled: &Scaled, pods: &[Arc<PodInfo>]) -> Acce
 }
 
 /// Refuses to take over a Service whose pods the activators could not reach. The main target comes first.
-pub fn check(context: &Context, scaled: &Scaled, service: &ServiceInfo, targets: &[&PortRef]) -> Result<(), Invalid> {
+pub(crate) fn check(
+    context: &Context,
+    scaled: &Scaled,
+    service: &ServiceInfo,
+    targets: &[&PortRef],
+) -> Result<(), Invalid> {
     let blocked = before_binding(context, scaled, service, targets).blocked;
     blocked.map_or(Ok(()), |problem| Err(Invalid::new(Reason::PolicyBlocksActivators, "spec.service", problem)))
 }
@@ -60,7 +65,7 @@ pub(crate) fn usable_ports(context: &Context, scaled: &Scaled, targets: &[&PortR
     let access = main.map(|service| before_binding(context, scaled, &service, targets)).unwrap_or_default();
     let may_be_restricted = access.is_restricted() || access.needs_pod || !context.caches.policies.is_synced();
     let ledger = context.findings.ports.lock();
-    let mut ports = match may_be_restricted && context.setup.options.callers.is_some() {
+    let mut ports = match may_be_restricted && context.config.callers.is_some() {
         true => ranges::for_callers(scaled, &access.callers, &ledger.foreign_to(&scaled.name.namespace)),
         false => ranges::for_everybody(scaled),
     };

@@ -14,7 +14,7 @@ use std::collections::{BTreeSet, HashSet};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, RandomState};
 use std::ops::RangeInclusive;
 
-pub const SHARED: RangeInclusive<u16> = *SERVICE_PORTS.start()..=29_999;
+pub(crate) const SHARED: RangeInclusive<u16> = *SERVICE_PORTS.start()..=29_999;
 const RESTRICTED: RangeInclusive<u16> = *SHARED.end() + 1..=*SERVICE_PORTS.end();
 
 /// How many rows a service tries before it takes any free port.
@@ -33,7 +33,7 @@ pub(super) fn for_everybody(scaled: &Scaled) -> Vec<u16> {
 ///
 /// `foreign` has the ports of the other namespaces. A row ends at the first of them, and the next row starts elsewhere.
 /// If it went on behind them, both namespaces would take turns there, and each new service would need an entry.
-pub fn for_callers(scaled: &Scaled, callers: &[Peers], foreign: &HashSet<u16>) -> Vec<u16> {
+pub(crate) fn for_callers(scaled: &Scaled, callers: &[Peers], foreign: &HashSet<u16>) -> Vec<u16> {
     let group = (&scaled.name.namespace, json!(callers.first()).to_string());
     let first = BuildHasherDefault::<DefaultHasher>::default().hash_one(group) % RESTRICTED.len() as u64;
     let mut seen = HashSet::new();
@@ -53,7 +53,7 @@ fn rotated(ports: RangeInclusive<u16>, hash: u64) -> impl Iterator<Item = u16> {
 }
 
 /// The `ports` of a rule. With `merges`, numbers in a row become one range.
-pub fn entries(ports: &BTreeSet<u16>, merges: bool) -> Value {
+pub(crate) fn entries(ports: &BTreeSet<u16>, merges: bool) -> Value {
     let ports = Vec::from_iter(ports.iter().copied());
     let entry = |run: &[u16]| match run {
         [first, .., last] => json!({"port": first, "endPort": last, "protocol": "TCP"}),

@@ -17,9 +17,9 @@ pub(super) const NAMESPACE_LABEL: &str = "kubernetes.io/metadata.name";
 
 #[derive(Debug, PartialEq)]
 pub struct PolicyInfo {
-    pub name: Name,
+    pub(crate) name: Name,
     pub uid: String,
-    pub pods: LabelSelector,
+    pub(crate) pods: LabelSelector,
     /// `None` if it does not restrict that direction.
     pub(super) ingress: Option<Vec<Rule>>,
     pub(super) egress: Option<Vec<Rule>>,

@@ -10,7 +10,6 @@ use crate::cluster::pod::PodInfo;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use dashmap::DashMap;
-use http_proxy::message::trust::UNKNOWN_PEER;
 use k8s_openapi::api::authentication::v1::{TokenReview, TokenReviewSpec};
 use k8s_openapi::jiff::Timestamp;
 use kube::api::PostParams;
@@ -93,7 +92,6 @@ impl Caller {
     }
 
     /// Records that the pod has reported, which shows that it is alive and that we are not cut off.
-    #[doc(hidden)]
     pub fn note_report(&self) {
         self.cluster.heard.insert(self.pod.name.clone(), Instant::now());
     }
@@ -150,16 +148,7 @@ impl Authenticator {
         !self.cluster.pods.find(Key::new(address.to_canonical())).is_empty()
     }
 
-    /// The pod that the `authorization` header proves.
-    ///
-    /// # Errors
-    /// The status to respond with. The rejection has been counted.
-    pub async fn verify(&self, headers: &http::HeaderMap) -> Result<Caller, Status> {
-        self.verify_from(headers, UNKNOWN_PEER).await
-    }
-
     /// [`Authenticator::verify`] for a caller at this address, whose bad tokens then delay only its own calls.
-    #[doc(hidden)]
     pub async fn verify_from(&self, headers: &http::HeaderMap, peer: IpAddr) -> Result<Caller, Status> {
         let pod = self.pod(headers, peer.to_canonical()).await.map_err(Rejection::count)?;
         Ok(Caller { pod, cluster: self.cluster.clone() })

@@ -40,31 +40,23 @@ const UNINSTALL_TIME: Duration = Duration::from_secs(60);
 
 /// ScaledServices and pods, as last seen.
 pub struct Cluster {
-    #[doc(hidden)]
     pub client: Client,
     /// For lists and watches. It has a longer deadline than `client`.
-    #[doc(hidden)]
     pub watch_client: Client,
     /// The namespace of the activators and autoscalers.
-    #[doc(hidden)]
     pub namespace: String,
-    #[doc(hidden)]
     pub scaled: Cache<Scaled>,
-    #[doc(hidden)]
     pub pods: Cache<PodInfo>,
     own_services: Cache<OwnService>,
     needs: Graphs,
     subscribers: Mutex<Vec<Arc<Changes>>>,
     /// Its changes concern every service, but subscribers are not notified of them.
-    #[doc(hidden)]
     pub activators: watch::Sender<Activators>,
     /// Signals any change of our own pods and Services.
     pub(crate) own_objects: watch::Sender<()>,
     /// Whether the API server responds.
-    #[doc(hidden)]
     pub contact: watch::Sender<bool>,
     /// When each pod last reported.
-    #[doc(hidden)]
     pub heard: DashMap<Name, Instant>,
     autoscalers: watch::Sender<BTreeSet<IpAddr>>,
     /// When the pod of the pre-delete hook last changed.
@@ -83,7 +75,6 @@ impl Cluster {
         Ok(cluster)
     }
 
-    #[doc(hidden)]
     pub fn new(Clients { client, watch_client, namespace }: Clients) -> Cluster {
         let contact = watch::Sender::new(true);
         Cluster {
@@ -104,7 +95,6 @@ impl Cluster {
         }
     }
 
-    #[doc(hidden)]
     pub async fn watch(self: Arc<Self>) {
         let own_services = Watch::of::<Service>(self.watch_client.clone()).in_namespace(&self.namespace);
         tokio::select! {
@@ -116,7 +106,6 @@ impl Cluster {
     }
 
     /// Resolves once the first lists are complete.
-    #[doc(hidden)]
     pub async fn synced(&self) {
         tokio::join!(self.scaled.synced(), self.pods.synced());
     }
@@ -127,13 +116,11 @@ impl Cluster {
     }
 
     /// Whether the API server responds.
-    #[doc(hidden)]
     pub fn contact(&self) -> watch::Receiver<bool> {
         self.contact.subscribe()
     }
 
     /// Collects the services that change from now on, beginning with all.
-    #[doc(hidden)]
     pub fn subscribe(&self) -> Arc<Changes> {
         let changes = Arc::<Changes>::default();
         self.subscribers.lock().push(changes.clone());
@@ -141,30 +128,25 @@ impl Cluster {
         changes
     }
 
-    #[doc(hidden)]
     pub fn notify(&self, service: &Name) {
         self.subscribers.lock().iter().for_each(|changes| changes.add(service));
     }
 
-    #[doc(hidden)]
     pub fn notify_all(&self) {
         self.scaled.names().iter().for_each(|name| self.notify(name));
     }
 
     /// The ScaledServices that have taken over what the key stands for, by name.
-    #[doc(hidden)]
     pub fn holders(&self, key: Key) -> impl Iterator<Item = Arc<Scaled>> {
         self.scaled.find(key).into_iter().filter(move |scaled| scaled.holds(key))
     }
 
     /// What a ScaledService needs, and whether others need it.
-    #[doc(hidden)]
     pub fn links(&self, name: &Name) -> Arc<Links> {
         self.needs.links(name, &self.scaled, |changed| self.notify(changed))
     }
 
     /// For a dry run: changes a ScaledService in the cache alone.
-    #[doc(hidden)]
     pub fn assume(&self, name: &Name, scaled: Option<Scaled>) {
         self.scaled.set(name, scaled, |_, scaled| self.scaled_changed(scaled));
     }
@@ -207,7 +189,6 @@ impl Cluster {
         *pod.name.namespace == self.namespace && pod.service_account == account && !pod.finished
     }
 
-    #[doc(hidden)]
     pub fn replicas(&self, account: &str) -> Vec<Arc<PodInfo>> {
         let mut pods = self.pods.find(Key::label(&self.namespace, Some(names::NAME_LABEL)));
         pods.retain(|pod| self.runs_as(pod, account) && !pod.ips.is_empty());
@@ -215,32 +196,27 @@ impl Cluster {
     }
 
     /// Whether `helm uninstall` is under way: its hook runs, or has just ended.
-    #[doc(hidden)]
     pub fn is_uninstalling(&self) -> bool {
         let is_recent = self.hook_seen.lock().is_some_and(|seen| seen.elapsed() < UNINSTALL_TIME);
         is_recent || !self.pods.find(Key::new((&self.namespace, names::UNINSTALL))).is_empty()
     }
 
     /// The nodes of our pods that have fallen silent. They may be lost, although Kubernetes has not noticed yet.
-    #[doc(hidden)]
     pub fn suspect_nodes(&self) -> BTreeSet<String> {
         let replicas = [names::ACTIVATOR, names::AUTOSCALER].into_iter().flat_map(|account| self.replicas(account));
         replicas.filter(|pod| pod.is_out_of_service()).filter_map(|pod| pod.node.clone()).collect()
     }
 
-    #[doc(hidden)]
     pub fn pods_of(&self, scaled: &Scaled) -> Vec<Arc<PodInfo>> {
         scaled.pods.as_ref().map(|filter| self.pods_matching(filter)).unwrap_or_default()
     }
 
-    #[doc(hidden)]
     pub fn pods_matching(&self, filter: &PodFilter) -> Vec<Arc<PodInfo>> {
         let mut pods = self.pods.find(filter.key());
         pods.retain(|pod| filter.matches(pod));
         pods
     }
 
-    #[doc(hidden)]
     pub fn services_of(&self, pod: &PodInfo) -> impl Iterator<Item = Arc<Scaled>> {
         pod.label_keys().flat_map(|key| self.scaled.find(key)).filter(|scaled| scaled.owns(pod))
     }

@@ -39,7 +39,6 @@ pub fn variable(name: &str) -> Option<String> {
 #[derive(Clone)]
 pub struct Installation {
     /// Their `namespace` is the system namespace.
-    #[doc(hidden)]
     pub clients: Clients,
     /// The config maps of the system namespace.
     pub config_maps: Arc<ConfigMaps>,

@@ -19,7 +19,7 @@ pub fn auth_server_refusal(cluster: Arc<Cluster>) -> impl Fn(&str, IpAddr) -> Op
 }
 
 #[derive(Default)]
-pub struct Forbidden {
+pub(crate) struct Forbidden {
     reserved: Reserved,
     /// The activator ports of each ScaledService.
     ports: HashMap<Name, Vec<u16>>,

@@ -60,7 +60,6 @@ struct Service {
 }
 
 impl Sources {
-    #[doc(hidden)]
     pub fn new(cluster: Arc<Cluster>, sink: Arc<dyn Sink>) -> Sources {
         Sources { cluster, sink, running: Mutex::default() }
     }
@@ -105,7 +104,6 @@ impl Sources {
     }
 
     /// A service's health, and whether it covers all signals. `None` if nothing is polled.
-    #[doc(hidden)]
     pub fn health(&self, name: &Name) -> Option<(Health, bool)> {
         let service = self.running.lock().get(name)?.service.clone();
         let health = service.health.lock().clone();

@@ -29,7 +29,7 @@ pub struct Problem {
 /// The setting that a value must not exceed.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Conflict {
-    pub setting: &'static Setting,
+    pub(crate) setting: &'static Setting,
     pub value: Value,
 }
 

@@ -80,7 +80,7 @@ impl Value {
         }
     }
 
-    pub fn duration(&self) -> Duration {
+    pub(crate) fn duration(&self) -> Duration {
         Duration::try_from_secs_f64(self.number()).unwrap_or_default()
     }
 

@@ -4,14 +4,14 @@ use http::Uri;
 
 /// A collector's address.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Endpoint {
-    pub tls: bool,
+pub(crate) struct Endpoint {
+    pub(crate) tls: bool,
     /// Name or address, without brackets.
-    pub host: String,
+    pub(crate) host: String,
     /// The TCP port, by default the scheme's.
-    pub port: u16,
+    pub(crate) port: u16,
     /// Path and query.
-    pub path: String,
+    pub(crate) path: String,
 }
 
 impl Endpoint {
@@ -49,7 +49,7 @@ impl Endpoint {
     }
 
     /// The value of the `Host` header.
-    pub fn authority(&self) -> String {
+    pub(crate) fn authority(&self) -> String {
         if self.host.contains(':') {
             format!("[{}]:{}", self.host, self.port)
         } else {

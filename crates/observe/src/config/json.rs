@@ -17,7 +17,6 @@ pub(super) struct Fields {
 
 /// Returns a warning for each key in the JSON of `variable` that is not among the `known` paths, such as `httpGet.path`.
 /// The content of a key is free if no known path leads into it.
-#[doc(hidden)]
 pub fn unused_keys(variable: &str, json: &str, known: &[&str]) -> Vec<String> {
     let mut paths = Vec::new();
     find_unknown(&serde_json::from_str(json).unwrap_or_default(), "", known, &mut paths);

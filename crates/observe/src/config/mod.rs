@@ -8,7 +8,7 @@ mod endpoint;
 mod json;
 mod variables;
 
-pub use endpoint::Endpoint;
+pub(crate) use endpoint::Endpoint;
 pub use json::unused_keys;
 pub(crate) use variables::exporter_variable;
 
@@ -28,7 +28,6 @@ const EXPORT_EVERY_MIN: Duration = Duration::from_millis(10);
 
 /// Whose rules the settings follow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub enum Rules {
     /// Only the JSON turns traces on, a missing rate is 0, and the JSON has keys for other programs.
     Knative,
@@ -106,28 +105,28 @@ impl Listener {
 /// TLS of the metrics' listener (`METRICS_PROMETHEUS_TLS_*`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListenerTls {
-    pub certificate: String,
-    pub key: String,
+    pub(crate) certificate: String,
+    pub(crate) key: String,
     /// `none`, `optional` or `require`.
-    pub client_auth: String,
+    pub(crate) client_auth: String,
     /// Path of the CA bundle for client certificates.
-    pub client_ca: Option<String>,
+    pub(crate) client_ca: Option<String>,
     /// `1.2` or `1.3`.
-    pub min_version: Option<String>,
+    pub(crate) min_version: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Export {
-    pub protocol: Protocol,
-    pub endpoint: Endpoint,
+    pub(crate) protocol: Protocol,
+    pub(crate) endpoint: Endpoint,
     /// Headers of each export (`OTEL_EXPORTER_OTLP_HEADERS`).
-    pub headers: Vec<(String, String)>,
+    pub(crate) headers: Vec<(String, String)>,
     /// The export timeout (`OTEL_EXPORTER_OTLP_TIMEOUT`); `Duration::MAX` for none.
-    pub timeout: Duration,
+    pub(crate) timeout: Duration,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Protocol {
+pub(crate) enum Protocol {
     /// Protobuf by POST.
     Http,
     Grpc,
@@ -154,17 +153,7 @@ impl Config {
         if errors.is_empty() { Ok(config) } else { Err(errors) }
     }
 
-    /// Reads a program's telemetry settings; `text` is `OBSERVABILITY_CONFIG`.
-    ///
-    /// The settings are cluster-wide, so a mistake must not stop every new pod:
-    /// errors become notices. They are added to `env` instead in strict mode, and
-    /// when startup has already failed and the notices would never be logged.
-    pub fn from_env(component: Component, text: &str, env: &mut Env, compat: Compat) -> Config {
-        Config::read(component, text, env, compat, Rules::Knative)
-    }
-
     /// [`Config::from_env`] under any rules. Strict mode always has Knative's.
-    #[doc(hidden)]
     pub fn read(component: Component, text: &str, env: &mut Env, compat: Compat, rules: Rules) -> Config {
         let rules = if compat == Compat::Strict { Rules::Knative } else { rules };
         let (mut config, errors) =
@@ -178,7 +167,6 @@ impl Config {
     }
 
     /// Serves the request metrics at `address`, unless they go to a collector.
-    #[doc(hidden)]
     pub fn serve_metrics_at(&mut self, address: SocketAddr) {
         let tls = match &mut self.metrics {
             Metrics::Off => None,

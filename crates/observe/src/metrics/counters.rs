@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Counts of dropped telemetry. Telemetry never blocks a request or grows without bound, so a full queue drops.
 #[derive(Debug, Default)]
-pub struct Dropped {
+pub(crate) struct Dropped {
     spans: AtomicU64,
     exports: AtomicU64,
     /// Metric data points that a collector rejected.
@@ -13,16 +13,16 @@ pub struct Dropped {
 
 impl Dropped {
     /// Dropped lines of the request log and the process log.
-    pub fn lines(&self) -> u64 {
+    pub(crate) fn lines(&self) -> u64 {
         runtime::telemetry::log_writer::dropped()
     }
 
-    pub fn spans(&self) -> u64 {
+    pub(crate) fn spans(&self) -> u64 {
         self.spans.load(Ordering::Relaxed)
     }
 
     /// Exports that no collector accepted.
-    pub fn exports(&self) -> u64 {
+    pub(crate) fn exports(&self) -> u64 {
         self.exports.load(Ordering::Relaxed)
     }
 

@@ -2,7 +2,7 @@
 
 use super::names::OTHER;
 use super::reading::Attribute;
-use crate::facts::Arrival;
+use crate::arrival::Arrival;
 
 /// Methods with their own label value. All others share one.
 const METHODS: [&str; 9] = ["CONNECT", "DELETE", "GET", "HEAD", "OPTIONS", "PATCH", "POST", "PUT", "TRACE"];

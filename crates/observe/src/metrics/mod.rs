@@ -9,14 +9,13 @@ mod histogram;
 mod instruments;
 mod labels;
 mod names;
-#[doc(hidden)]
 mod page;
 mod process;
 mod reading;
 mod registry;
 mod text;
 
-pub use counters::Dropped;
+pub(crate) use counters::Dropped;
 pub use instruments::{Instrument, Scope, Unit};
 pub use page::answer;
 pub use reading::{Attribute, Family, Point, Sample};
@@ -34,7 +33,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 /// Reads the number of running and queued requests.
-pub type Depth = Box<dyn Fn() -> u64 + Send + Sync>;
+pub(crate) type Depth = Box<dyn Fn() -> u64 + Send + Sync>;
 
 /// The activator's per-revision metrics, and its additional families.
 #[derive(Default)]
@@ -46,7 +45,7 @@ pub struct More {
 }
 
 /// Reads [`More`] at export time, so that a deleted revision leaves no series behind.
-pub type ReadMore = Box<dyn Fn() -> More + Send + Sync>;
+pub(crate) type ReadMore = Box<dyn Fn() -> More + Send + Sync>;
 
 /// One revision's series, allocated at its first request. Clones made after that share them.
 #[derive(Clone, Default)]
@@ -116,7 +115,7 @@ impl Metrics {
     }
 
     /// A request's labels without the status. An activator also omits the host until the revision is known.
-    pub(crate) fn labels(&self, arrival: &super::facts::Arrival<'_>) -> Labels {
+    pub(crate) fn labels(&self, arrival: &super::arrival::Arrival<'_>) -> Labels {
         match self.component {
             Component::Sidecar => self.own.labels(arrival),
             Component::Activator => Labels::nameless(arrival),

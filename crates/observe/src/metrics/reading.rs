@@ -8,8 +8,8 @@ use super::instruments::{
 };
 use super::labels::Labels;
 use super::registry::Entry;
+use crate::arrival::split_host;
 use crate::component::Component;
-use crate::facts::split_host;
 use model::compat::Compat;
 use model::moment::Moment;
 use runtime::clock;

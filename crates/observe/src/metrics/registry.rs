@@ -3,8 +3,8 @@
 use super::histogram::{Bytes, Seconds};
 use super::labels::{Labels, Method, Status};
 use super::names::{NameCache, Names, shortened};
+use crate::arrival::Arrival;
 use crate::component::Component;
-use crate::facts::Arrival;
 use model::compat::Compat;
 use parking_lot::Mutex;
 use std::cell::Cell;

@@ -1,7 +1,7 @@
 use super::*;
-use crate::facts::RequestFacts;
 use crate::identity::{Identity, Resource};
-use http::{Request, StatusCode};
+use crate::tests::{arrival, head};
+use http::StatusCode;
 use std::time::Duration;
 
 fn metrics(compat: Compat, depth: Option<Depth>) -> Metrics {
@@ -23,17 +23,7 @@ fn metrics(compat: Compat, depth: Option<Depth>) -> Metrics {
 
 /// Serves one request, with 2 bytes of response.
 fn serve(metrics: &Metrics, lines: &[(&str, &str)], status: u16) {
-    let request = lines.iter().fold(Request::get("/"), |request, (name, value)| request.header(*name, *value));
-    let parts = request.body(()).unwrap().into_parts().0;
-    let facts = RequestFacts {
-        parts: &parts,
-        target: None,
-        peer: "127.0.0.1:1".parse().unwrap(),
-        tls: false,
-        by_agent: true,
-        body_length: Some(0),
-    };
-    let labels = facts.convert(|arrival| metrics.labels(arrival));
+    let labels = metrics.labels(&arrival(&head("/", lines)));
     let span = Duration::from_millis(3);
     metrics.started();
     metrics.own.called(labels, None, status, span, 0);

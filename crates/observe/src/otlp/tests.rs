@@ -3,8 +3,9 @@
 use super::messages::{
     AnyKind, Data, ExportMetricsServiceRequest, ExportTraceServiceRequest, KeyValue, NumberDataPoint, ResourceMetrics,
 };
-use crate::facts::RequestFacts;
+use crate::Arrival;
 use crate::request::{End, Outcome};
+use crate::tests::{arrival, head};
 use crate::{Component, Config, Identity, Observer, Setup};
 use bytes::{Buf, Bytes};
 use http::{HeaderMap, Request, Response};
@@ -142,14 +143,12 @@ fn observer(text: &str, variables: &[(&str, &str)]) -> Observer {
 
 /// Records one request with a 2-byte response.
 fn serve(observer: &Observer) {
-    let request = Request::get("/t?x=1").header("host", "app.example.com").header("tracestate", "a=1");
     let parent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
-    let mut parts = request.header("traceparent", parent).body(()).unwrap().into_parts().0;
+    let mut head = head("/t?x=1", &[("host", "app.example.com"), ("tracestate", "a=1"), ("traceparent", parent)]);
     let peer = "10.1.2.3:99".parse().unwrap();
-    let facts = RequestFacts { parts: &parts, target: None, peer, by_agent: true, tls: false, body_length: Some(0) };
-    let mut telemetry = observer.begin(&facts);
+    let mut telemetry = observer.arrive(&Arrival { peer, ..arrival(&head) }, runtime::clock::now());
     telemetry.queued();
-    telemetry.at_app(&mut parts.headers, runtime::clock::now());
+    telemetry.begin_app_call(&mut head, runtime::clock::now());
     telemetry.answered(200);
     telemetry.finish(Outcome { status: 200, end: End::Whole, response_bytes: 2 });
 }

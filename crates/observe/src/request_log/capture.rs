@@ -1,6 +1,6 @@
 //! The request data kept for its log line.
 
-use crate::facts::Arrival;
+use crate::arrival::Arrival;
 use crate::identity::Identity;
 use http::{HeaderName, Method};
 use http_proxy::message::name::{Name, Names};

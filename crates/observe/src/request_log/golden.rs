@@ -2,9 +2,9 @@
 
 use super::capture::{Captured, Entry};
 use super::program::Template;
-use crate::facts::RequestFacts;
+use crate::Arrival;
 use crate::identity::Identity;
-use http::Request;
+use crate::tests::{arrival, head};
 use model::compat::Compat;
 use serde_json::Value;
 
@@ -39,13 +39,8 @@ pub(super) fn captured(template: &Template, target: &str) -> Captured {
         ("Referer", "http://r/?a=b"),
         ("traceparent", "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"),
     ];
-    let request =
-        fields.iter().fold(Request::get("/"), |request, (name, value)| request.header(*name, value.as_bytes()));
-    let parts = request.body(()).unwrap().into_parts().0;
     let peer = "1.2.3.4:5".parse().unwrap();
-    let facts =
-        RequestFacts { parts: &parts, target: Some(target), peer, by_agent: true, tls: false, body_length: None };
-    facts.convert(|arrival| Captured::of(arrival, template.headers()))
+    Captured::of(&Arrival { peer, body_length: None, ..arrival(&head(target, &fields)) }, template.headers())
 }
 
 fn outcome(row: &Value) -> String {

@@ -28,12 +28,10 @@ pub use program::Template;
 
 pub(crate) use capture::{Captured, Entry};
 
+use super::arrival::Arrival;
 use super::component::Component;
-use super::facts::{Arrival, RequestFacts};
 use super::identity::Identity;
 use super::trace::RequestTrace;
-use capture::Wanted;
-use http::HeaderName;
 use model::compat::Compat;
 use runtime::telemetry::log_writer::LogWriter;
 use std::cell::RefCell;
@@ -86,11 +84,6 @@ impl RequestLog {
         Captured { trace: self.trace_id(trace), ..Captured::of(arrival, self.template.headers()) }
     }
 
-    /// True if `holds` for every header that the template may read.
-    pub(crate) fn reads_only(&self, holds: impl Fn(&HeaderName) -> bool) -> bool {
-        matches!(self.template.headers(), Wanted::Some(names) if names.iter().all(holds))
-    }
-
     /// `None` means that `.TraceID` comes from the request's headers.
     fn trace_id(&self, trace: Option<&RequestTrace>) -> Option<String> {
         match (self.component, self.compat) {
@@ -129,12 +122,12 @@ impl Template {
     /// The line of one request, as [`super::Observer`] would write it.
     pub fn show(
         &self,
-        facts: &RequestFacts<'_>,
+        arrival: &Arrival<'_>,
         (code, size, seconds): (u16, u64, f64),
         who: &Identity,
         compat: Compat,
     ) -> String {
-        let request = facts.convert(|arrival| Captured::of(arrival, self.headers()));
+        let request = Captured::of(arrival, self.headers());
         let mut line = String::new();
         self.line(&Entry { request: &request, code, size, seconds, who }, compat, &mut line);
         line

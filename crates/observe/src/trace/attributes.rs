@@ -1,7 +1,7 @@
 //! A request's span attributes.
 
+use crate::arrival::{Arrival, split_host};
 use crate::component::Component;
-use crate::facts::{Arrival, split_host};
 use crate::metrics::{Attribute, Method, method_name};
 
 /// The method attribute, plus the original text if the method is non-standard.

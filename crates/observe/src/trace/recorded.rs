@@ -2,8 +2,8 @@
 
 use super::attributes::{of_method, of_request};
 use super::span::{Kind, Span};
+use crate::arrival::Arrival;
 use crate::component::Component;
-use crate::facts::Arrival;
 use crate::identity::Identity;
 use crate::metrics::{Attribute, Scope};
 use model::moment::Moment;

@@ -3,8 +3,8 @@
 use super::queue::SpanQueue;
 use super::recorded::{Ended, Recorded};
 use super::sampler::Sampler;
+use crate::arrival::Arrival;
 use crate::component::Component;
-use crate::facts::Arrival;
 use http_proxy::message::fields::Fields;
 use http_proxy::message::name::Name;
 use model::moment::Moment;

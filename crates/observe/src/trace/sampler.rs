@@ -28,7 +28,7 @@ fn share(rate: f64) -> u64 {
 
 impl Sampler {
     /// The sampler for `OBSERVABILITY_CONFIG`'s rate. Out-of-range values are clamped.
-    pub fn rate(rate: f64) -> Sampler {
+    pub(crate) fn rate(rate: f64) -> Sampler {
         if rate >= 1.0 {
             Sampler::Always
         } else if rate > 0.0 {
@@ -39,7 +39,7 @@ impl Sampler {
     }
 
     /// The sampler that `OTEL_TRACES_SAMPLER` names.
-    pub fn named(name: &str, rate: f64) -> Option<Sampler> {
+    pub(crate) fn named(name: &str, rate: f64) -> Option<Sampler> {
         Some(match name {
             "always_on" => Sampler::Always,
             "always_off" => Sampler::Never,

@@ -6,16 +6,6 @@
 
 use std::time::Duration;
 
-/// The name in release 0.1.
-#[doc(hidden)]
-pub use FailureKind as Sign;
-/// The name in earlier releases.
-#[doc(hidden)]
-pub use backoff as rest;
-/// The name in earlier releases.
-#[doc(hidden)]
-pub use pause as look;
-
 /// How an attempt at a pod failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FailureKind {
@@ -38,7 +28,7 @@ const PAUSE_MAX: Duration = Duration::from_millis(100);
 const DOUBLINGS_MAX: u32 = 10;
 
 /// Returns whether one more of `pods` pods may be ejected, when `ejected` of them already are.
-pub fn may_eject(kind: FailureKind, pods: usize, ejected: usize) -> bool {
+pub(crate) fn may_eject(kind: FailureKind, pods: usize, ejected: usize) -> bool {
     match kind {
         FailureKind::Unreachable => true,
         FailureKind::Reset | FailureKind::Late => (ejected + 1) * 2 <= pods,

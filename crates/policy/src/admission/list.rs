@@ -13,7 +13,7 @@ pub struct Key {
 
 impl Key {
     /// The entry's index, which is reused after removal.
-    pub fn index(self) -> usize {
+    pub(crate) fn index(self) -> usize {
         self.index as usize
     }
 }
@@ -138,20 +138,16 @@ impl Default for List {
 }
 
 impl List {
-    pub fn len(&self) -> usize {
-        self.len
-    }
-
     /// Returns whether there are no entries.
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }
 
-    pub fn front<T>(&self, arena: &Arena<T>) -> Option<Key> {
+    pub(crate) fn front<T>(&self, arena: &Arena<T>) -> Option<Key> {
         arena.key_at(self.head)
     }
 
-    pub fn after<T>(&self, arena: &Arena<T>, key: Key) -> Option<Key> {
+    pub(crate) fn after<T>(&self, arena: &Arena<T>, key: Key) -> Option<Key> {
         arena.nodes.get(key.index as usize).and_then(|node| arena.key_at(node.next))
     }
 
@@ -169,7 +165,7 @@ impl List {
     }
 
     /// Puts an entry before `other`, or at the end if `other` is `None`.
-    pub fn insert_before<T>(&mut self, arena: &mut Arena<T>, key: Key, other: Option<Key>) {
+    pub(crate) fn insert_before<T>(&mut self, arena: &mut Arena<T>, key: Key, other: Option<Key>) {
         match other {
             Some(other) => {
                 let prev = arena.nodes[other.index as usize].prev;

@@ -8,7 +8,6 @@ pub mod list;
 pub mod pick;
 mod queue;
 pub mod retry;
-#[doc(hidden)]
 pub mod server_errors;
 mod subsets;
 pub mod wake;

@@ -28,7 +28,6 @@ impl Rule {
     ///
     /// The default mode avoids [`Rule::FirstFree`]. A pod that refuses requests at once always has a free slot, so as
     /// the first pod it would get all requests.
-    #[doc(hidden)]
     pub fn in_mode(container_concurrency: u32, compat: Compat) -> Rule {
         match (Rule::for_limit(container_concurrency), compat) {
             (Rule::FirstFree, Compat::Better) => Rule::RoundRobin,

@@ -25,7 +25,7 @@ impl WakeHistory {
     }
 
     /// Returns the expected duration of the next cold start: the 75th percentile.
-    pub fn expected(&self) -> Option<Duration> {
+    pub(crate) fn expected(&self) -> Option<Duration> {
         let mut sorted: Vec<Duration> = self.durations.iter().copied().collect();
         sorted.sort_unstable();
         let rank = (sorted.len() * 3).div_ceil(4);

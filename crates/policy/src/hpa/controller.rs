@@ -84,17 +84,17 @@ pub enum SyncError {
 
 /// The steps from the metrics to a count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Recommendation {
+pub(crate) struct Recommendation {
     /// The index of the metric that won.
-    pub metric: usize,
+    pub(crate) metric: usize,
     /// The count that this metric proposed.
-    pub proposed: i32,
+    pub(crate) proposed: i32,
     /// The count after stabilisation.
-    pub stabilized: i32,
+    pub(crate) stabilized: i32,
     /// The count after the limits.
-    pub limited: i32,
+    pub(crate) limited: i32,
     /// The limit that changed the count, or [`Reason::DesiredWithinRange`] if none did.
-    pub limit: Reason,
+    pub(crate) limit: Reason,
 }
 
 /// The result of one sync.
@@ -105,7 +105,7 @@ pub struct Synced {
     /// Each metric's proposal; empty if the metrics were not read.
     pub proposals: Vec<Result<Proposal, MetricError>>,
     /// How the metrics led to a count, if they did.
-    pub recommendation: Option<Recommendation>,
+    pub(crate) recommendation: Option<Recommendation>,
     /// The Kubernetes events to publish, in order.
     pub events: Vec<Event>,
     /// The failure, if any. A failed metric sets this even if the other metrics changed the count.

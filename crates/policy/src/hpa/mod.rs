@@ -20,14 +20,14 @@ mod stabilize;
 mod status;
 
 pub use behavior::{Behavior, Policy, PolicyKind, Rules, Select};
-pub use controller::{Controller, ReadError, Recommendation, Scale, Selector, Spec, SyncError, Synced, WriteError};
+pub use controller::{Controller, ReadError, Scale, Selector, Spec, SyncError, Synced, WriteError};
 pub use limits::{Limited, ScaleEvent, ScaleEvents, doubling_limit, limit_by_doubling};
 pub use metrics::{Highest, Metric, MetricError, Proposal, ResourceTarget, TotalKind, TotalTarget, highest};
 pub use pods::{
     Container, ContainerKind, ContainerUsage, Phase, Pod, PodMetrics, Quantities, Readiness, Resource, Sample, Samples,
     ready_count,
 };
-pub(crate) use replicas::{NO_PODS, NO_SAMPLES, lacks_samples};
+pub(crate) use replicas::lacks_samples;
 pub use replicas::{propose, total};
 pub use stabilize::Recommendations;
 pub use status::{Condition, ConditionKind, Event, Reason, Status};

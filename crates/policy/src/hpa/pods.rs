@@ -2,7 +2,7 @@
 
 use super::Settings;
 use model::moment::Moment;
-use model::world::PodName;
+use model::service::PodName;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

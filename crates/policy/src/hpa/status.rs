@@ -25,9 +25,9 @@ pub struct Condition {
     pub status: bool,
     pub reason: Reason,
     /// Details that the reason does not give; often empty.
-    pub message: String,
+    pub(crate) message: String,
     /// When `status` last changed.
-    pub since: Moment,
+    pub(crate) since: Moment,
 }
 
 /// The type of a [`Condition`]. Its `Debug` form is the name in the API.
@@ -48,7 +48,7 @@ pub enum ConditionKind {
 pub struct Event {
     /// What happened. Every reason except [`Reason::SuccessfulRescale`] is a warning.
     pub reason: Reason,
-    pub message: String,
+    pub(crate) message: String,
 }
 
 /// The reason of a condition or an event.

@@ -169,17 +169,6 @@ impl Collection {
         self.buffer.count += 1;
     }
 
-    /// Prefetches the memory that a report for the second of `at` will write, by reading it. The result has no meaning.
-    pub fn touch(&self, at: Moment) -> u64 {
-        let Buffer { second, count, .. } = self.buffer;
-        let fits_in_buffer = second == at.unix_seconds() && count < BUFFER_MAX;
-        if fits_in_buffer {
-            return second.cast_unsigned();
-        }
-        // The report will not fit in the buffer, so `add` will first flush it into the buckets of the buffered second.
-        self.concurrency.touch(second) ^ self.rps.touch(second)
-    }
-
     /// Flushes buffered reports into the windows. Reading an average also does this.
     pub fn settle(&mut self) {
         let Buffer { second, count, reports } = &self.buffer;
@@ -230,7 +219,7 @@ impl Collection {
     }
 
     /// Frees the buckets of windows that are empty at `now`.
-    pub fn release(&mut self, now: Moment) {
+    pub(crate) fn release(&mut self, now: Moment) {
         self.settle();
         for windows in [&mut self.concurrency, &mut self.rps] {
             windows.stable.release(now);
@@ -277,10 +266,6 @@ impl MetricWindows {
     fn record_all(&mut self, second: i64, values: impl Iterator<Item = f64> + Clone) {
         self.stable.record_all(second, values.clone());
         self.panic.record_all(second, values);
-    }
-
-    fn touch(&self, second: i64) -> u64 {
-        self.stable.touch(second) ^ self.panic.touch(second)
     }
 
     fn heap_bytes(&self) -> usize {

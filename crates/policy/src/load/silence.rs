@@ -5,8 +5,7 @@
 
 use super::reporters::PUSHES;
 use model::moment::Moment;
-use model::service::{Pod, SilentPod};
-use model::world::PodName;
+use model::service::{Pod, PodName, SilentPod};
 use std::collections::BTreeMap;
 use std::time::Duration;
 

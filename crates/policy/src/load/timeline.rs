@@ -153,7 +153,6 @@ impl Timeline {
     }
 
     /// Turns a [`Kind::Proxied`] request into a direct one, because its activator no longer counts it.
-    #[doc(hidden)]
     pub fn take_over(&mut self, now: Moment) {
         self.advance(now);
         self.proxied.leave();
@@ -165,13 +164,11 @@ impl Timeline {
     }
 
     /// Sets the number of requests in flight above which the time counts for [`Timeline::overfull_share`].
-    #[doc(hidden)]
     pub fn set_capacity(&mut self, capacity: u32) {
         self.capacity = capacity;
     }
 
     /// Returns the share of the time since the previous report in which the capacity was exceeded.
-    #[doc(hidden)]
     pub fn overfull_share(&mut self, now: Moment) -> f64 {
         self.advance(now);
         self.overfull_nanos as f64 / self.elapsed_nanos.max(1) as f64
@@ -306,13 +303,10 @@ impl Meter {
 
     /// Returns an early report of the requests in flight that have not been announced since the last tick, and marks
     /// them as announced. Returns `None` if there are no such requests.
-    pub fn announce(&mut self, now: Moment) -> Option<MeterReport> {
-        self.announce_beyond(0.0, now)
-    }
-
-    /// Like [`Meter::announce`], but leaves out the concurrency that the last tick `reported`. The autoscaler
+    ///
+    /// It leaves out the concurrency that the last tick `reported`. The autoscaler
     /// adds both reports to the same second, so a steady load would otherwise count twice.
-    pub fn announce_beyond(&mut self, reported: f64, now: Moment) -> Option<MeterReport> {
+    pub fn announce(&mut self, reported: f64, now: Moment) -> Option<MeterReport> {
         let tracked = self.tracked.as_mut()?;
         tracked.timeline.advance(now);
         let unreported = tracked.timeline.in_progress().saturating_sub(reported.round() as u32);
@@ -382,7 +376,7 @@ mod tests {
             meter.tick(ms(1000));
             let reported = meter.tick(ms(2000)).map_or(0.0, |report| report.average_concurrency);
             let first = (0..burst).filter(|_| meter.enter(ms(2000))).count() as f64;
-            let announced = first + meter.announce_beyond(reported, ms(2005)).unwrap().average_concurrency;
+            let announced = first + meter.announce(reported, ms(2005)).unwrap().average_concurrency;
             let in_flight = f64::from(steady + burst);
             assert_eq!(reported + announced, in_flight);
             assert_eq!(announced + meter.tick(ms(3000)).unwrap().average_concurrency, in_flight);
@@ -484,18 +478,18 @@ mod tests {
     #[test]
     fn a_burst_is_announced_as_it_grows_and_then_subtracted() {
         let mut meter = Meter::new();
-        assert_eq!(meter.announce(ms(0)), None);
+        assert_eq!(meter.announce(0.0, ms(0)), None);
         let first = meter.enter(ms(0));
-        assert!(first && meter.announce(ms(1)).is_none(), "the first one is known");
+        assert!(first && meter.announce(0.0, ms(1)).is_none(), "the first one is known");
         (0..9).for_each(|n| assert!(!meter.enter(ms(n))));
-        let burst = meter.announce(ms(10)).unwrap();
+        let burst = meter.announce(0.0, ms(10)).unwrap();
         assert_eq!((burst.average_concurrency, burst.request_count), (9.0, 9.0));
-        assert_eq!(meter.announce(ms(11)), None);
+        assert_eq!(meter.announce(0.0, ms(11)), None);
         let report = meter.tick(ms(1000)).unwrap();
         assert_eq!((report.average_concurrency, report.request_count), (0.0, 0.0));
         // In the next second they are in progress still, and one more comes.
         let _ = meter.enter(ms(1000));
-        let burst = meter.announce(ms(1010)).unwrap();
+        let burst = meter.announce(0.0, ms(1010)).unwrap();
         assert_eq!((burst.average_concurrency, burst.request_count), (11.0, 1.0));
         let report = meter.tick(ms(2000)).unwrap();
         assert_eq!((report.average_concurrency, report.request_count), (0.0, 0.0));

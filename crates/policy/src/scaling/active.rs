@@ -93,7 +93,7 @@ pub struct Standing {
 
 impl Activity {
     /// Returns the state of a new revision: starting, and not initialized.
-    pub fn new(now: Moment) -> Activity {
+    pub(crate) fn new(now: Moment) -> Activity {
         Activity { active: Active::Starting(Starting::New), since: now, initialized: false }
     }
 

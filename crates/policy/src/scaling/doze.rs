@@ -29,7 +29,7 @@ pub mod reason {
     pub const SWAP_DENIED: &str = "swap-denied";
     pub const RECLAIM_FAILED: &str = "reclaim-failed";
     pub const WARM_UP_FAILED: &str = "warm-up-failed";
-    pub const REGREW: &str = "regrew";
+    pub(crate) const REGREW: &str = "regrew";
     pub const REQUESTS_KEPT: &str = "requests-kept";
 }
 

@@ -9,7 +9,7 @@ use crate::load::collect::{Collection, Load};
 use crate::scaling::backlog::{Backlog, PodBounds};
 use crate::scaling::decider::Status;
 use crate::scaling::doze;
-use crate::scaling::limit::{Overrides, Steps};
+use crate::scaling::limit::{Floor, Steps};
 use crate::scaling::needs::NeedState;
 use crate::scaling::scale::{self, Decision, Memory, Observed, Ready, Undecided};
 use crate::scaling::zero::{ZeroInput, ZeroState, ZeroVerdict};
@@ -34,8 +34,8 @@ pub struct ScaleInputs {
     pub starting: u32,
     /// Whether any pod exists, including terminating ones.
     pub pods: bool,
-    /// The minimum scale that a schedule sets.
-    pub floor: Option<i32>,
+    /// The minimum scale that a schedule or a learned capacity sets.
+    pub floor: Option<Floor>,
     /// How long the activator has been in the request path, if it is.
     pub in_path_for: Option<Duration>,
 }
@@ -73,8 +73,7 @@ pub fn evaluate(
     now: Moment,
 ) -> Evaluation {
     let (observed, backlog_bounds) = observe(spec, inputs, &mut state, compat, now);
-    let overrides = Overrides { floor: inputs.floor, ceiling: None };
-    let decision = scale::decide_with_backlog(backlog_bounds, &spec.scale, &observed, &overrides, state.memory, now);
+    let decision = scale::decide_with_backlog(backlog_bounds, &spec.scale, &observed, inputs.floor, state.memory, now);
     conclude(decision, spec, &spec.scale, spec.bounds, inputs, state, now)
 }
 
@@ -104,8 +103,7 @@ pub fn evaluate_with_signals(
 
     let mut scale_spec = scale_spec_with_signals(spec, requests);
     // The scheduled minimum is no override here, because `Signals::demand` applies it after the signals.
-    let mut decision =
-        scale::decide_with_backlog(backlog_bounds, &scale_spec, &observed, &Overrides::NONE, state.memory, now);
+    let mut decision = scale::decide_with_backlog(backlog_bounds, &scale_spec, &observed, None, state.memory, now);
     let max_by_requests = max_pods_by_requests(requests);
     let by_requests = match &decision {
         Ok(decision) if is_load_known => Some(decision.desired.clamp(0, max_by_requests)),

@@ -3,7 +3,7 @@
 //! A pod count passes two stages, and each has its own list of [`Steps`]. The *decision* ([`super::scale`]) computes
 //! the count from the load. The *verdict* ([`super::zero`]) then applies the scale bounds and scale-to-zero.
 
-/// A rule that can change a pod count, or delay a change. The rules up to `Override` belong to the decision, and the
+/// A rule that can change a pod count, or delay a change. The rules up to `Capacity` belong to the decision, and the
 /// others to the verdict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LimitKind {
@@ -23,8 +23,10 @@ pub enum LimitKind {
     Steady,
     /// `scale-down-delay`: a lower count applies only after it has lasted that long.
     DelayWindow,
-    /// An [`Overrides`] bound.
-    Override,
+    /// The [`Floor`] of a schedule.
+    Schedule,
+    /// The [`Floor`] of a learned capacity.
+    Capacity,
     /// `initial-scale`, until it has been reached once.
     InitialScale,
     MinScale,
@@ -47,7 +49,7 @@ pub enum LimitKind {
 }
 
 impl LimitKind {
-    pub const ALL: [LimitKind; 20] = [
+    pub const ALL: [LimitKind; 21] = [
         LimitKind::RateUp,
         LimitKind::RateDown,
         LimitKind::ActivationScale,
@@ -56,7 +58,8 @@ impl LimitKind {
         LimitKind::AfterPanic,
         LimitKind::Steady,
         LimitKind::DelayWindow,
-        LimitKind::Override,
+        LimitKind::Schedule,
+        LimitKind::Capacity,
         LimitKind::InitialScale,
         LimitKind::MinScale,
         LimitKind::MaxScale,
@@ -85,7 +88,8 @@ impl LimitKind {
             LimitKind::AfterPanic => "after-panic",
             LimitKind::Steady => "steady",
             LimitKind::DelayWindow => "delay-window",
-            LimitKind::Override => "override",
+            LimitKind::Schedule => "override",
+            LimitKind::Capacity => "capacity",
             LimitKind::InitialScale => "initial-scale",
             LimitKind::MinScale => "min-scale",
             LimitKind::MaxScale => "max-scale",
@@ -120,12 +124,12 @@ pub struct Steps {
 }
 
 impl Steps {
-    /// The most steps that a list holds. A decision records at most seven of its nine limits, because `RateUp` excludes
-    /// `RateDown` and `PanicFloor` excludes `AfterPanic`. A verdict records at most two.
-    pub const CAPACITY: usize = 8;
+    /// The most steps that a list holds. A decision records at most seven of its ten limits, because `RateUp` excludes
+    /// `RateDown`, `PanicFloor` excludes `AfterPanic`, and it has one floor. A verdict records at most two.
+    pub(crate) const CAPACITY: usize = 8;
 
     pub const fn new() -> Steps {
-        let unused = Step { limit: LimitKind::Override, from: 0, to: 0 };
+        let unused = Step { limit: LimitKind::Schedule, from: 0, to: 0 };
         Steps { list: [unused; Steps::CAPACITY], len: 0 }
     }
 
@@ -139,7 +143,7 @@ impl Steps {
     }
 
     /// Records a limit only if it changed the count. Returns `to`.
-    pub fn change(&mut self, limit: LimitKind, from: i32, to: i32) -> i32 {
+    pub(crate) fn change(&mut self, limit: LimitKind, from: i32, to: i32) -> i32 {
         if from != to {
             self.push(limit, from, to);
         }
@@ -147,7 +151,7 @@ impl Steps {
     }
 
     /// Returns the steps in the order in which they applied.
-    pub fn as_slice(&self) -> &[Step] {
+    pub(crate) fn as_slice(&self) -> &[Step] {
         &self.list[..self.len]
     }
 
@@ -173,30 +177,20 @@ impl std::fmt::Debug for Steps {
     }
 }
 
-/// External bounds, such as a schedule's minimum. They are the last limit of a decision, so they affect neither panic
-/// mode nor the scale-down delay. If they conflict, the floor wins, as `min-scale` wins over `max-scale`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Overrides {
-    /// The fewest pods, if there is a lower bound.
-    pub floor: Option<i32>,
-    /// The most pods, if there is an upper bound.
-    pub ceiling: Option<i32>,
+/// A minimum pod count from outside the load. It is the last limit of a decision, so it affects neither panic mode nor
+/// the scale-down delay.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Floor {
+    pub(crate) pods: i32,
+    /// [`LimitKind::Schedule`] or [`LimitKind::Capacity`].
+    pub(crate) source: LimitKind,
 }
 
-impl Overrides {
-    /// No bound at all.
-    pub const NONE: Overrides = Overrides { floor: None, ceiling: None };
-
-    /// Clamps `pods` to these bounds, and records any change in `steps`.
-    pub fn apply(&self, pods: i32, steps: &mut Steps) -> i32 {
-        let mut bounded = pods;
-        if let Some(ceiling) = self.ceiling {
-            bounded = bounded.min(ceiling);
-        }
-        if let Some(floor) = self.floor {
-            bounded = bounded.max(floor);
-        }
-        steps.change(LimitKind::Override, pods, bounded)
+impl Floor {
+    /// Returns the higher of a schedule's and a learned capacity's minimum, or the schedule's if they are equal.
+    pub fn higher(schedule: Option<i32>, capacity: Option<i32>) -> Option<Floor> {
+        let source = if capacity > schedule { LimitKind::Capacity } else { LimitKind::Schedule };
+        Some(Floor { pods: schedule.max(capacity)?, source })
     }
 }
 
@@ -224,10 +218,11 @@ mod tests {
     }
 
     #[test]
-    fn the_floor_wins_over_a_lower_ceiling() {
-        let both = Overrides { floor: Some(5), ceiling: Some(2) };
-        assert_eq!(both.apply(9, &mut Steps::new()), 5);
-        assert_eq!(both.apply(1, &mut Steps::new()), 5);
-        assert_eq!(Overrides::NONE.apply(9, &mut Steps::new()), 9);
+    fn the_higher_floor_names_its_source() {
+        let floor = |pods, source| Some(Floor { pods, source });
+        assert_eq!(Floor::higher(None, None), None);
+        assert_eq!(Floor::higher(Some(3), Some(3)), floor(3, LimitKind::Schedule));
+        assert_eq!(Floor::higher(Some(3), Some(4)), floor(4, LimitKind::Capacity));
+        assert_eq!(Floor::higher(None, Some(0)), floor(0, LimitKind::Capacity));
     }
 }

@@ -1,11 +1,11 @@
 //! The interface of a platform that applies bounds and scale-to-zero itself, as Knative's
-//! PodAutoscaler reconciler does. It gets the raw decisions in place of [`crate::world::Order`]s.
+//! PodAutoscaler reconciler does. It gets the raw decisions in place of [`model::service::Order`]s.
 
 use crate::load::scrape::ScrapeError;
 use crate::scaling::active::{Active, Activity};
 use crate::scaling::decider::Status;
 use model::revision::RevisionId;
-use model::world::Path;
+use model::service::Path;
 
 /// The autoscaler calls these methods under its own lock, so they must not block.
 pub trait Reconciler: Send + Sync {

@@ -10,7 +10,7 @@ use crate::scaling::active::Activity;
 use crate::scaling::decider::Status;
 use crate::scaling::scale::SavedMemory;
 use model::moment::Moment;
-use model::world::Path;
+use model::service::Path;
 use std::time::Duration;
 
 /// The age beyond which saved state is ignored, unless the state is *quiet*: without load, panic or desired pods.
@@ -58,7 +58,6 @@ impl Saved {
     }
 
     /// Whether restoring this state is as good as restoring `later`. If so, `later` need not be saved.
-    #[doc(hidden)]
     pub fn stands_for(&self, later: &Saved) -> bool {
         let has_same_decision = self.status == later.status && self.activity == later.activity;
         let has_same_order = self.ordered == later.ordered && self.path == later.path;

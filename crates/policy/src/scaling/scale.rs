@@ -12,7 +12,7 @@ use super::wish_bounds::WishBounds;
 use crate::load::collect::Load;
 use crate::load::window::DelayWindow;
 use crate::scaling::backlog::PodBounds;
-use crate::scaling::limit::{LimitKind, Overrides, Steps};
+use crate::scaling::limit::{Floor, LimitKind, Steps};
 use crate::scaling::steady::Steady;
 use model::compat::Compat;
 use model::moment::Moment;
@@ -40,13 +40,13 @@ pub enum Ready {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Observed {
     /// Averages over the two windows, in the unit of [`ScaleSpec::metric`].
-    pub load: Load,
+    pub(crate) load: Load,
     /// Pods that take new requests.
-    pub ready: Ready,
+    pub(crate) ready: Ready,
     /// Pods that are starting ([`Compat::Better`] only).
-    pub starting: u32,
+    pub(crate) starting: u32,
     /// Cap on the desired pods while requests queue for starting pods ([`Compat::Better`] only).
-    pub bounds: Option<WishBounds>,
+    pub(crate) bounds: Option<WishBounds>,
 }
 
 impl Observed {
@@ -58,7 +58,6 @@ impl Observed {
 
 /// While a pod is ready, the load must stay above the [`burst_threshold`] for this long. A report counts for a whole
 /// second, so it would overstate a peak that the pods clear sooner.
-#[doc(hidden)]
 pub const BURST_DURATION_MIN: Duration = Duration::from_millis(500);
 
 /// Returns the concurrency above which an activator reports a burst early. `pods` counts all pods, ready or not.
@@ -322,11 +321,11 @@ fn delay_window(delay: Duration) -> Option<DelayWindow> {
 pub fn decide(
     spec: &ScaleSpec,
     observed: &Observed,
-    overrides: &Overrides,
+    floor: Option<Floor>,
     memory: &mut Memory,
     now: Moment,
 ) -> Result<Decision, Undecided> {
-    decide_with_backlog(PodBounds::default(), spec, observed, overrides, memory, now)
+    decide_with_backlog(PodBounds::default(), spec, observed, floor, memory, now)
 }
 
 /// Like [`decide`], but orders at least the backlog's minimum if the revision panics or the backlog is urgent. The
@@ -335,7 +334,7 @@ pub(super) fn decide_with_backlog(
     backlog: PodBounds,
     spec: &ScaleSpec,
     observed: &Observed,
-    overrides: &Overrides,
+    floor: Option<Floor>,
     memory: &mut Memory,
     now: Moment,
 ) -> Result<Decision, Undecided> {
@@ -370,7 +369,7 @@ pub(super) fn decide_with_backlog(
 
     let desired = memory.keep_panic_pods(pods, caps, &mut steps);
     let desired = memory.delay_scale_down(desired, spec, sample, &mut steps, now);
-    let desired = overrides.apply(desired, &mut steps);
+    let desired = floor.map_or(desired, |floor| steps.change(floor.source, desired, desired.max(floor.pods)));
 
     let why = Why {
         stable: stable_load,
@@ -455,7 +454,7 @@ mod tests {
     }
 
     fn at(spec: &ScaleSpec, seen: &Observed, memory: &mut Memory, now: i64) -> Decision {
-        decide(spec, seen, &Overrides::NONE, memory, second(now)).unwrap()
+        decide(spec, seen, None, memory, second(now)).unwrap()
     }
 
     fn limits(decision: &Decision) -> Vec<LimitKind> {
@@ -538,18 +537,15 @@ mod tests {
     }
 
     #[test]
-    fn an_override_acts_last_and_is_not_remembered() {
+    fn a_floor_acts_last_and_is_not_remembered() {
         let spec = ScaleSpec { scale_down_delay: Duration::from_secs(60), ..spec() };
         let mut memory = calm(&spec);
-        let floor = Overrides { floor: Some(50), ceiling: None };
+        let floor = Floor::higher(Some(50), None);
         let burst = seen(70.0, 700.0, 1);
-        let raised = decide(&spec, &burst, &floor, &mut memory, second(0)).unwrap();
+        let raised = decide(&spec, &burst, floor, &mut memory, second(0)).unwrap();
         assert_eq!((raised.desired, raised.max_panic_pods), (50, 10));
-        assert_eq!(limits(&raised).last(), Some(&LimitKind::Override));
+        assert_eq!(limits(&raised).last(), Some(&LimitKind::Schedule));
         assert_eq!(at(&spec, &burst, &mut memory, 2).desired, 10);
-        let ceiling = Overrides { floor: None, ceiling: Some(3) };
-        let lowered = decide(&spec, &burst, &ceiling, &mut memory, second(4)).unwrap();
-        assert_eq!((lowered.desired, memory.max_panic_pods()), (3, 10));
     }
 
     #[test]
@@ -567,7 +563,7 @@ mod tests {
             (endless, Ready::Pods(1), Undecided::NotFinite),
         ] {
             let seen = Observed::new(load, ready);
-            let result = decide(&spec, &seen, &Overrides::NONE, &mut memory, second(900));
+            let result = decide(&spec, &seen, None, &mut memory, second(900));
             assert_eq!(result, Err(why));
         }
         assert_eq!(memory, before);
@@ -624,8 +620,7 @@ mod tests {
                     let mut memory = Memory::new(&spec, u32::MAX, Moment::MIN, compat);
                     for load in odd {
                         let seen = seen(load, load, u32::MAX);
-                        let none = Overrides::NONE;
-                        let _ = decide(&spec, &seen, &none, &mut memory, second(i64::MAX / 2000));
+                        let _ = decide(&spec, &seen, None, &mut memory, second(i64::MAX / 2000));
                     }
                 }
             }

@@ -38,7 +38,7 @@ impl Steady {
     ///
     /// `load` has the stable and the panic window's load in pods: each average divided by the target. A count is held
     /// only once it has lasted for `min_age`. Without a `min_age`, no count is held.
-    pub fn hold(&mut self, desired: i32, load: (f64, f64), min_age: Option<Duration>, now: Moment) -> i32 {
+    pub(crate) fn hold(&mut self, desired: i32, load: (f64, f64), min_age: Option<Duration>, now: Moment) -> i32 {
         let elapsed = self.at.map_or(Duration::ZERO, |at| now.since(at).min(ELAPSED_MAX)).as_secs_f64();
         self.at = Some(now);
         self.earn_credit(desired, elapsed);

@@ -2,9 +2,9 @@
 
 /// Caps on the desired pod count, per window.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct WishBounds {
+pub(crate) struct WishBounds {
     /// The cap for the stable window.
-    pub stable: i32,
+    pub(crate) stable: i32,
     /// The cap for the panic window.
-    pub panic: i32,
+    pub(crate) panic: i32,
 }

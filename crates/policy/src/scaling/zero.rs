@@ -5,7 +5,7 @@
 //! one instant, and [`ZeroState::step`] applies it on each tick.
 //!
 //! The pod count has three stages here. `desired` comes from the decision, and `bounded` is that count after the
-//! bounds, which the released types call `want`. `order` is the revision's own order, which lags behind a bounded count
+//! bounds, which a [`ZeroVerdict`] calls `want`. `order` is the revision's own order, which lags behind a bounded count
 //! of 0 while the last pods are retained.
 
 use crate::scaling::active::{Active, Activity, Standing};
@@ -13,7 +13,7 @@ use crate::scaling::limit::{LimitKind, Steps};
 use model::compat::Compat;
 use model::moment::Moment;
 use model::revision::{Bounds, ScaleSpec};
-use model::world::Path;
+use model::service::Path;
 use std::time::Duration;
 
 /// The time added to `progress-deadline`, so that the platform reports a failed start before the autoscaler gives up.
@@ -44,7 +44,7 @@ pub struct Verdict {
     /// The result of the activator's probe, if it was needed.
     pub probe: Probe,
     /// The limits that acted, in order.
-    pub steps: Steps,
+    pub(crate) steps: Steps,
 }
 
 /// The result of [`ZeroState::step`]: a [`Verdict`], the request path, and whether the state changed.
@@ -93,9 +93,7 @@ pub struct ZeroState {
     activity: Activity,
     path: Path,
     /// When capacity was last short, if the revision has left the direct path for that reason.
-    #[doc(hidden)]
     pub lacked_capacity: Option<Moment>,
-    desired_scale: Option<i32>,
     compat: Compat,
 }
 
@@ -107,17 +105,12 @@ impl ZeroState {
 
     /// Returns the state of an existing revision after a restart.
     pub fn restore(activity: Activity, path: Path, compat: Compat) -> ZeroState {
-        ZeroState { activity, path, lacked_capacity: None, desired_scale: None, compat }
+        ZeroState { activity, path, lacked_capacity: None, compat }
     }
 
     /// Returns whether the revision is starting, active or idle.
     pub fn activity(&self) -> &Activity {
         &self.activity
-    }
-
-    /// Returns the desired pod count to display, or `None` before the first step.
-    pub fn desired_scale(&self) -> Option<i32> {
-        self.desired_scale
     }
 
     /// Computes the current order and advances the state.
@@ -131,7 +124,6 @@ impl ZeroState {
             initial_scale: input.spec.initial_scale,
         };
         let changed = self.activity.settle(&standing, now, self.compat);
-        self.desired_scale = Some(shown_scale(self.desired_scale, verdict.want));
         let turned_idle = changed && matches!(self.activity.active(), Active::No(_));
         // The default mode continues towards zero at once instead of waiting for the next tick.
         let continues_at_once = turned_idle && self.compat == Compat::Better;
@@ -171,7 +163,7 @@ impl ZeroState {
 /// Knative routes through the activator whenever the desired count is unknown, so an autoscaler
 /// restart moves every revision. The default mode keeps the path in that case, and never routes
 /// directly to a revision without ready pods.
-pub fn next_path(path: Path, bounded: i32, excess_burst_capacity: i32, ready: u32, compat: Compat) -> Path {
+pub(crate) fn next_path(path: Path, bounded: i32, excess_burst_capacity: i32, ready: u32, compat: Compat) -> Path {
     match compat {
         Compat::Strict => wanted_path(bounded, excess_burst_capacity),
         Compat::Better if ready == 0 => Path::Activator,
@@ -600,16 +592,6 @@ mod tests {
             let mut state = ZeroState::restore(activity, Path::Direct, compat);
             assert_eq!(state.step(&input(-1, &BOUNDS, &SPEC), second(1)).path, path);
         }
-    }
-
-    #[test]
-    fn an_unknown_number_does_not_hide_the_one_shown_before() {
-        let activity = Activity::restore(Active::Yes, second(0), true);
-        let mut state = ZeroState::restore(activity, Path::Activator, Compat::Strict);
-        assert_eq!(state.desired_scale(), None);
-        state.step(&input(3, &BOUNDS, &SPEC), second(1));
-        state.step(&input(-1, &BOUNDS, &SPEC), second(2));
-        assert_eq!(state.desired_scale(), Some(3));
     }
 
     #[test]

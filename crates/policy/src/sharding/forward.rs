@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 /// The delay between attempts.
-pub const PAUSE: Duration = Duration::from_millis(500);
+pub(crate) const PAUSE: Duration = Duration::from_millis(500);
 /// The most attempts per item: the first attempt and 30 retries. Knative declares this limit but does not enforce it.
 pub const ATTEMPTS_MAX: u32 = 31;
 /// The age beyond which a stat is not forwarded, because it may be looping between replicas that disagree on the owner.
@@ -98,12 +98,8 @@ impl<T> Outbox<T> {
     }
 
     /// Returns the number of queued items.
-    pub fn len(&self) -> usize {
+    pub fn queued(&self) -> usize {
         self.waiting.len()
-    }
-
-    pub fn is_empty(&self) -> bool {
-        self.waiting.is_empty()
     }
 
     fn insert(&mut self, parcel: Parcel<T>) -> Result<(), GivenUp> {
@@ -145,7 +141,7 @@ mod tests {
         }
         let expected: Vec<i64> = (0..31).map(|n| n * 500).collect();
         assert_eq!(attempts, expected);
-        assert!(outbox.is_empty() && outbox.due().is_none());
+        assert!(outbox.waiting.is_empty() && outbox.due().is_none());
     }
 
     #[test]
@@ -164,7 +160,7 @@ mod tests {
     fn the_bound_holds_whatever_the_number() {
         let mut outbox = Outbox::new(100);
         let given_up = (0..1000).filter(|n| outbox.put(*n, ms(*n)).is_err()).count();
-        assert_eq!((given_up, outbox.len()), (900, 100));
+        assert_eq!((given_up, outbox.queued()), (900, 100));
         assert_eq!(outbox.next(ms(1000)).map(|parcel| parcel.load), Some(900), "the newest are kept");
     }
 }

@@ -56,38 +56,6 @@ impl<'a> Holder<'a> {
     }
 }
 
-/// Replicas that run as a StatefulSet. Each owns the bucket of its ordinal, without leases.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct StatefulSet<'a> {
-    /// The StatefulSet's name.
-    pub name: &'a str,
-    /// The name of the StatefulSet's Service.
-    pub service: &'a str,
-    pub namespace: &'a str,
-    /// The cluster's domain, such as `cluster.local`.
-    pub domain: &'a str,
-    /// The URL scheme between replicas. Stats need `ws`.
-    pub protocol: &'a str,
-    /// The replicas' stats port.
-    pub port: u16,
-}
-
-impl StatefulSet<'_> {
-    /// Returns the names of `count` buckets, in order. A bucket's name is the URL of its owner.
-    pub fn bucket_names(&self, count: u32) -> Vec<String> {
-        let StatefulSet { name, service, namespace, domain, protocol, port } = self;
-        (0..count)
-            .map(|ordinal| format!("{protocol}://{name}-{ordinal}.{service}.{namespace}.svc.{domain}:{port}"))
-            .collect()
-    }
-}
-
-/// Splits a StatefulSet pod's name into the set's name and the ordinal.
-pub fn ordinal(pod: &str) -> Option<(&str, u32)> {
-    let (set, ordinal) = pod.rsplit_once('-')?;
-    Some((set, ordinal.parse().ok()?))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -119,22 +87,5 @@ mod tests {
         let holder = Holder { pod: "autoscaler-abc", ip: "10.0.0.1" };
         assert_eq!(Holder::parse(&holder.identity()), Some(holder));
         assert_eq!(Holder::parse("nobody"), None);
-    }
-
-    #[test]
-    fn a_bucket_of_a_stateful_set_is_where_its_owner_is() {
-        assert_eq!(ordinal("autoscaler-1"), Some(("autoscaler", 1)));
-        assert_eq!((ordinal("autoscaler"), ordinal("autoscaler-x")), (None, None));
-        let set = StatefulSet {
-            name: "autoscaler",
-            service: "autoscaler-set",
-            namespace: "knative-serving",
-            domain: "cluster.local",
-            protocol: "ws",
-            port: 8080,
-        };
-        let names = set.bucket_names(2);
-        assert_eq!(names[1], "ws://autoscaler-1.autoscaler-set.knative-serving.svc.cluster.local:8080");
-        assert!(bucket_of(&RevisionId::new("ns", "rev"), names.iter().map(String::as_str)).is_some());
     }
 }

@@ -19,7 +19,7 @@ use model::moment::Moment;
 use std::time::Duration;
 
 /// The longest default quiet period, as in Knative.
-pub const QUIET_MAX: Duration = Duration::from_secs(30);
+pub(crate) const QUIET_MAX: Duration = Duration::from_secs(30);
 /// How long the sidecar waits for SIGTERM after the preStop hook, as in Knative.
 pub const HOOK_WATCH: Duration = Duration::from_secs(1);
 
@@ -34,7 +34,7 @@ pub struct Rules {
     /// How long to wait for SIGTERM after the hook, before the drain is cancelled.
     pub hook_watch: Duration,
     /// Whether a second hook call restarts the wait for SIGTERM. In strict mode, it does not.
-    pub compat: Compat,
+    pub(crate) compat: Compat,
 }
 
 impl Rules {

@@ -2,5 +2,4 @@
 
 pub mod drain;
 pub mod probe;
-#[doc(hidden)]
 pub mod retire;

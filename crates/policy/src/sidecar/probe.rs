@@ -7,16 +7,15 @@ use model::moment::Moment;
 use std::time::Duration;
 
 /// The interval between eager attempts, as in Knative.
-pub const EAGER_EVERY: Duration = Duration::from_millis(50);
+pub(crate) const EAGER_EVERY: Duration = Duration::from_millis(50);
 /// The timeout of an eager attempt, as in Knative.
 pub const EAGER_ATTEMPT_MAX: Duration = Duration::from_millis(100);
 /// The longest duration of an eager check, as in Knative.
-pub const EAGER_MAX: Duration = Duration::from_secs(10);
+pub(crate) const EAGER_MAX: Duration = Duration::from_secs(10);
 /// The default timeout of an attempt that is not eager, as for Kubernetes' `timeoutSeconds`.
 pub const ATTEMPT_MAX: Duration = Duration::from_secs(1);
 
 /// Returns whether a probe's final response shows that the app is ready.
-#[doc(hidden)]
 pub fn passes(status: u16) -> bool {
     (200..400).contains(&status)
 }
@@ -53,14 +52,6 @@ impl Manner {
         }
         let limit = if timeout_seconds == 0 { ATTEMPT_MAX } else { Duration::from_secs(timeout_seconds.into()) };
         Manner::Once { limit }
-    }
-
-    /// Returns the timeout of one attempt.
-    pub fn attempt_max(self) -> Duration {
-        match self {
-            Manner::Eager { .. } => EAGER_ATTEMPT_MAX,
-            Manner::Once { limit } => limit,
-        }
     }
 }
 
@@ -103,7 +94,7 @@ impl Eager {
     }
 
     /// Returns the check's deadline.
-    pub fn ends(&self) -> Moment {
+    pub(crate) fn ends(&self) -> Moment {
         self.began + EAGER_MAX
     }
 

@@ -10,6 +10,7 @@ use super::demand::{Demand, Rule, State};
 use super::sources::{Source, UNKNOWN};
 use super::{Requests, SignalSpec, Signals};
 use crate::hpa::{self, Controller, Metric, Reason, Scale, Select, Settings};
+use crate::scaling::limit::{Floor, LimitKind};
 use crate::scaling::needs::{Need, NeedState};
 use model::moment::Moment;
 use model::service::ServiceSpec;
@@ -24,7 +25,7 @@ pub(crate) struct Situation<'a> {
     /// The pods that the request load asks for, if that load is known.
     pub(crate) by_requests: Option<i32>,
     /// The minimum scale that a schedule sets.
-    pub(crate) floor: Option<i32>,
+    pub(crate) floor: Option<Floor>,
     pub(crate) needs: &'a NeedState,
 }
 
@@ -103,7 +104,9 @@ impl Signals {
                 demand.raise(Rule::ScaleDownPolicy, pods);
             }
         }
-        demand.raise(Rule::Schedule, floor.unwrap_or(0));
+        if let Some(Floor { pods, source }) = floor {
+            demand.raise(if source == LimitKind::Capacity { Rule::Capacity } else { Rule::Schedule }, pods);
+        }
         demand.signals = sources.into_iter().map(|source| source.report).collect();
         let own_pods = if runs_for_dependants { 0 } else { demand.pods };
         Combined { demand, own_pods }
@@ -172,7 +175,7 @@ fn mark_idle(resources: &mut [Source<'_>]) {
 fn min_pods(situation: &Situation<'_>) -> i32 {
     let bounds = &situation.revision.bounds;
     let by_requests = situation.by_requests.unwrap_or(0);
-    let by_schedule = situation.floor.unwrap_or(0);
+    let by_schedule = situation.floor.map_or(0, |floor| floor.pods);
     let last_pod = if bounds.scale_to_zero { 0 } else { 1 };
     by_requests.max(by_schedule).max(bounds.min_scale).max(last_pod)
 }

@@ -134,10 +134,12 @@ pub enum Rule {
     ActivationScale,
     /// A schedule's minimum.
     Schedule,
+    /// A learned capacity's minimum.
+    Capacity,
 }
 
 impl Rule {
-    pub const ALL: [Rule; 10] = [
+    pub(crate) const ALL: [Rule; 11] = [
         Rule::Signal,
         Rule::Stabilization,
         Rule::ScaleUpPolicy,
@@ -148,6 +150,7 @@ impl Rule {
         Rule::NoWakeUp,
         Rule::ActivationScale,
         Rule::Schedule,
+        Rule::Capacity,
     ];
 
     /// Returns the name in diagnostics and stored files. It must not change.
@@ -162,7 +165,8 @@ impl Rule {
             Rule::Cooldown => "cooldown",
             Rule::NoWakeUp => "no-wake-up",
             Rule::ActivationScale => crate::scaling::limit::LimitKind::ActivationScale.as_str(),
-            Rule::Schedule => crate::scaling::limit::LimitKind::Override.as_str(),
+            Rule::Schedule => crate::scaling::limit::LimitKind::Schedule.as_str(),
+            Rule::Capacity => crate::scaling::limit::LimitKind::Capacity.as_str(),
         }
     }
 

@@ -56,7 +56,7 @@ pub enum MetricType {
 
 impl MetricType {
     /// Returns the name that KEDA uses.
-    pub const fn as_str(self) -> &'static str {
+    pub(crate) const fn as_str(self) -> &'static str {
         match self {
             MetricType::AverageValue => "AverageValue",
             MetricType::Value => "Value",

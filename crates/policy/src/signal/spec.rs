@@ -154,7 +154,7 @@ impl FallbackBehavior {
 
 impl Fallback {
     /// Returns a trigger's pod count after `failures` in a row, if the fallback applies.
-    pub fn pods(&self, failures: u32, current: i32) -> Option<i32> {
+    pub(crate) fn pods(&self, failures: u32, current: i32) -> Option<i32> {
         if failures <= self.failure_threshold {
             return None;
         }

@@ -1,13 +1,9 @@
 //! Guards: what a request must pass before it can wake a service or count as load.
 
 mod combine;
-#[doc(hidden)]
 pub mod cors;
-#[doc(hidden)]
 pub mod names;
-#[doc(hidden)]
 pub mod spec;
-#[doc(hidden)]
 pub mod users;
 
 use crate::rule::{bounded, changeable};

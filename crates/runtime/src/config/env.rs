@@ -67,31 +67,26 @@ impl Env {
     }
 
     /// Gives a variable a value that the user has not written.
-    #[doc(hidden)]
     pub fn set(&mut self, name: &str, value: String) {
         self.values.insert(name.to_owned(), value);
         self.origins.insert(name.to_owned(), Origin::Program);
     }
 
-    #[doc(hidden)]
     pub fn set_by_flag(&mut self, flag: &str, name: &str, value: String) {
         self.values.insert(name.to_owned(), value);
         self.origins.insert(name.to_owned(), Origin::Flag(flag.to_owned()));
     }
 
-    #[doc(hidden)]
     pub fn is_from_flag(&self, name: &str) -> bool {
         matches!(self.origins.get(name), Some(Origin::Flag(_)))
     }
 
-    #[doc(hidden)]
     pub fn warn(&mut self, line: impl Into<String>) {
         self.warnings.push(line.into());
     }
 
     /// Records that these variables do not apply, even if they are read to be validated. `reason` continues the words
     /// "has no effect".
-    #[doc(hidden)]
     pub fn has_no_effect(&mut self, names: &[&str], reason: &str) {
         for &name in names.iter().filter(|&&name| self.values.contains_key(name)) {
             self.record().idle.insert(name.to_owned(), reason.to_owned());
@@ -100,7 +95,6 @@ impl Env {
 
     /// Returns the warnings, among them one for each setting without effect. Call it once all settings are read. `help`
     /// names the program's flags and variables.
-    #[doc(hidden)]
     pub fn warnings(&self, help: &str) -> Vec<String> {
         let record = self.record();
         let documented = unused::names_in(help);
@@ -120,7 +114,6 @@ impl Env {
 
     /// Adds `warnings` to the faults, if there are any faults. A misspelled name may be why a setting is missing, and
     /// after a fault the log never starts.
-    #[doc(hidden)]
     pub fn explain_faults(&mut self, warnings: &[String]) {
         if self.has_faults() {
             warnings.iter().for_each(|warning| self.fault(warning));
@@ -133,13 +126,11 @@ impl Env {
 
     /// Whether somebody has started the program by hand: every controller sets the variable `pod_ip`. Strict mode
     /// keeps Knative's required variables, so it never counts as standalone.
-    #[doc(hidden)]
     pub fn is_standalone(&self, pod_ip: &str) -> bool {
         self.raw(pod_ip).is_none() && self.text("ZEROSCALE_COMPAT").parse() != Ok(Compat::Strict)
     }
 
     /// Records that somebody has started the program by hand, and gives each variable that is unset or empty its default.
-    #[doc(hidden)]
     pub fn start_by_hand(&mut self, defaults: &[(&str, &str)]) {
         self.record().is_by_hand = true;
         for &(name, value) in defaults {
@@ -149,7 +140,6 @@ impl Env {
         }
     }
 
-    #[doc(hidden)]
     pub fn is_by_hand(&self) -> bool {
         self.record().is_by_hand
     }
@@ -187,7 +177,6 @@ impl Env {
     }
 
     /// Reads a variable that must be set and not empty. Like Knative, strict mode accepts an empty value.
-    #[doc(hidden)]
     pub fn required_name(&mut self, name: &str, compat: Compat) -> String {
         let text = self.required(name);
         if compat == Compat::Better && self.raw(name) == Some("") {

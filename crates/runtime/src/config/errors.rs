@@ -19,7 +19,7 @@ impl ConfigErrors {
     }
 
     /// True when there is none.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.lines.is_empty()
     }
 
@@ -28,7 +28,7 @@ impl ConfigErrors {
     }
 
     /// The value, unless there are errors.
-    pub fn unless<T>(self, value: T) -> Result<T, ConfigErrors> {
+    pub(crate) fn unless<T>(self, value: T) -> Result<T, ConfigErrors> {
         if self.is_empty() { Ok(value) } else { Err(self) }
     }
 }

@@ -66,7 +66,6 @@ impl Flag {
 }
 
 /// How the IP address in [`LISTEN`] ranks against [`BIND`]. A flag ranks above a variable.
-#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum ListenIp {
     /// [`LISTEN`] is a bare port.
@@ -78,7 +77,6 @@ pub enum ListenIp {
 }
 
 /// Reads [`LISTEN`]. A bare port is on loopback.
-#[doc(hidden)]
 pub fn read_listen(env: &mut Env) -> Option<(SocketAddr, ListenIp)> {
     let address = LISTEN.read_address(env)?;
     if !env.text(LISTEN.variable).contains(':') {

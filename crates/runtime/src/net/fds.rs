@@ -62,7 +62,6 @@ impl Budget {
     }
 
     /// Whether requests could still be served if ports or pods kept this many descriptors.
-    #[doc(hidden)]
     pub fn can_spare(&self, lasting: u64) -> bool {
         self.room_at(RESERVED_FDS + lasting + CONNECTION_FDS_MIN) == Room::Free
     }

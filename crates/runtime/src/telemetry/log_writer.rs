@@ -144,7 +144,7 @@ impl LogWriter {
     }
 
     /// Lines that this writer has dropped so far.
-    pub fn dropped(&self) -> u64 {
+    pub(crate) fn dropped(&self) -> u64 {
         self.0.dropped.load(Ordering::Relaxed)
     }
 

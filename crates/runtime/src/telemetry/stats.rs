@@ -11,7 +11,6 @@ use tokio::sync::mpsc;
 const BATCHES_MAX: usize = 1024;
 
 /// A batch, with the count of responses if it is a sidecar's and has one.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct Report {
     pub batch: StatBatch,
@@ -53,7 +52,6 @@ impl StatSink {
     }
 
     /// See [`StatSink::send`].
-    #[doc(hidden)]
     pub fn send_report(&self, report: Report) -> bool {
         if !report.batch.poke && self.shared.reports.fetch_add(1, Ordering::Relaxed) >= BATCHES_MAX {
             self.shared.reports.fetch_sub(1, Ordering::Relaxed);
@@ -77,7 +75,6 @@ impl StatSource {
     }
 
     /// See [`StatSource::next`].
-    #[doc(hidden)]
     pub async fn next_report(&mut self) -> Option<Report> {
         let report = self.batches.recv().await?;
         self.taken(&report.batch);

@@ -37,10 +37,6 @@ impl Context {
         Some(Context { trace, span, flags: flags & KNOWN_FLAGS })
     }
 
-    pub fn header(&self) -> String {
-        String::from_utf8_lossy(&self.header_bytes()).into_owned()
-    }
-
     /// The header's value, without allocating.
     pub fn header_bytes(&self) -> [u8; 55] {
         let mut out = [b'-'; 55];
@@ -55,11 +51,6 @@ impl Context {
     /// True when the trace is recorded.
     pub fn is_sampled(&self) -> bool {
         self.flags & SAMPLED != 0
-    }
-
-    /// A new unsampled trace and its first span.
-    pub fn unsampled() -> Context {
-        Context { trace: new_trace(), span: new_span(), flags: 0 }
     }
 
     /// The same context with the sampled flag set or cleared.
@@ -120,11 +111,11 @@ mod tests {
     fn a_header_reads_back() {
         let context = Context::parse(GOOD.as_bytes()).unwrap();
         assert!(context.is_sampled());
-        assert_eq!(context.header(), GOOD);
+        assert_eq!(context.header_bytes(), GOOD.as_bytes());
         let child = context.child();
         assert_eq!(child.trace, context.trace);
         assert_ne!(child.span, context.span);
-        assert!(child.decided(false).header().ends_with("-00"));
+        assert!(child.decided(false).header_bytes().ends_with(b"-00"));
     }
 
     #[test]

@@ -114,7 +114,6 @@ impl InMemory {
 ///
 /// # Errors
 /// When the key is invalid, or is known not to match.
-#[doc(hidden)]
 pub fn identity(
     chain: Vec<CertificateDer<'static>>,
     key: PrivateKeyDer<'static>,
@@ -131,7 +130,6 @@ pub fn identity(
 ///
 /// # Errors
 /// When there is no root.
-#[doc(hidden)]
 pub fn verifier(roots: Vec<CertificateDer<'static>>) -> Result<Arc<dyn ServerCertVerifier>, String> {
     Ok(Arc::new(GivenRoots::new(roots).map_err(|error| error.to_string())?))
 }

@@ -4,9 +4,9 @@ use super::events::{EventKind, Events};
 use super::nodes::Nodes;
 use super::times::StartTimes;
 use super::{BEGINS, STEPS, State, elapsed, steps};
-use crate::scenario::{PODS_MAX, Setup};
+use crate::scenario::{PODS_MAX, Scenario};
 use model::moment::Moment;
-use model::world::PodName;
+use model::service::PodName;
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
@@ -71,7 +71,7 @@ pub(super) struct Cluster {
 }
 
 impl Cluster {
-    pub(super) fn new(scenario: &Setup) -> Cluster {
+    pub(super) fn new(scenario: &Scenario) -> Cluster {
         let pods = &scenario.pods;
         let nodes = scenario.nodes.map(|group| Nodes::new(group, pods.cpu_request));
         let mut cluster = Cluster { pod_stop: steps(pods.stop.as_secs_f64()), nodes, ..Cluster::default() };

@@ -39,6 +39,8 @@ pub enum EventKind {
     NodeReady(u32),
     /// The node's pods would fit elsewhere.
     NodeUnneeded(u32),
+    /// An unneeded node has lost that mark.
+    NodeNeededAgain(u32),
     /// The node's pods are evicted.
     NodeDraining(u32),
     NodeRemoved(u32),
@@ -58,6 +60,7 @@ impl fmt::Display for EventKind {
             }
             EventKind::NodeReady(node) => write!(f, "node-{node} ready"),
             EventKind::NodeUnneeded(node) => write!(f, "node-{node} unneeded"),
+            EventKind::NodeNeededAgain(node) => write!(f, "node-{node} needed again"),
             EventKind::NodeDraining(node) => write!(f, "node-{node} draining"),
             EventKind::NodeRemoved(node) => write!(f, "node-{node} removed"),
             EventKind::Truncated => write!(f, "events after the first {EVENTS_MAX} are left out"),
@@ -65,43 +68,14 @@ impl fmt::Display for EventKind {
     }
 }
 
-/// An [`EventKind`], which is released and cannot grow, or a later kind.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Change {
-    Kind(EventKind),
-    /// An unneeded node has lost that mark.
-    NodeNeededAgain(u32),
-}
-
-impl From<EventKind> for Change {
-    fn from(kind: EventKind) -> Change {
-        Change::Kind(kind)
-    }
-}
-
-impl fmt::Display for Change {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Change::Kind(kind) => kind.fmt(f),
-            Change::NodeNeededAgain(node) => write!(f, "node-{node} needed again"),
-        }
-    }
-}
-
-/// Each change with its time since the beginning.
 #[derive(Debug, Default)]
-pub(super) struct Events(pub(super) Vec<(Duration, Change)>);
+pub(super) struct Events(pub(super) Vec<Event>);
 
 impl Events {
-    pub(super) fn push(&mut self, step: u64, change: impl Into<Change>) {
+    pub(super) fn push(&mut self, step: u64, kind: EventKind) {
         if self.0.len() <= EVENTS_MAX {
-            let change = if self.0.len() == EVENTS_MAX { EventKind::Truncated.into() } else { change.into() };
-            self.0.push((super::elapsed(step), change));
+            let kind = if self.0.len() == EVENTS_MAX { EventKind::Truncated } else { kind };
+            self.0.push(Event { at: super::elapsed(step), kind });
         }
-    }
-
-    pub(super) fn into_list(self) -> Vec<Event> {
-        let event = |(at, change)| if let Change::Kind(kind) = change { Some(Event { at, kind }) } else { None };
-        self.0.into_iter().filter_map(event).collect()
     }
 }

@@ -2,15 +2,15 @@
 
 use super::{Outcome, Simulation};
 use crate::load::Sample;
-use crate::scenario::{Durations, Setup};
+use crate::scenario::{Durations, Scenario};
 use fastrand::Rng;
 
-fn setup(settings: &str, load: &str, policy: &str) -> Setup {
-    Setup::parse(&format!("{{policy: {policy}, max-scale: 200, {settings}, load: {{unit: rps, {load}}}}}")).unwrap()
+fn setup(settings: &str, load: &str, policy: &str) -> Scenario {
+    Scenario::parse(&format!("{{policy: {policy}, max-scale: 200, {settings}, load: {{unit: rps, {load}}}}}")).unwrap()
 }
 
-fn run(setup: Setup) -> Outcome {
-    Simulation::of(setup.into()).finish()
+fn run(setup: Scenario) -> Outcome {
+    Simulation::new(setup.into()).finish()
 }
 
 /// The default mode's outcome, and Knative's.

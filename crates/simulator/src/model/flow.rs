@@ -4,7 +4,7 @@ use super::cluster::Cluster;
 use super::queue::Waits;
 use super::requests::{Call, Requests};
 use super::traffic::{Sums, Traffic};
-use crate::scenario::Setup;
+use crate::scenario::Scenario;
 use std::sync::Arc;
 
 pub(super) enum Flow {
@@ -13,7 +13,7 @@ pub(super) enum Flow {
 }
 
 impl Flow {
-    pub(super) fn new(scenario: &Arc<Setup>) -> Flow {
+    pub(super) fn new(scenario: &Arc<Scenario>) -> Flow {
         match &scenario.overload {
             Some(model) => Flow::Single(Requests::new(scenario.clone(), model.clone()).into()),
             None => Flow::Amounts(Traffic::new(scenario).into()),

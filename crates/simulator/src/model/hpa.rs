@@ -4,7 +4,7 @@ use super::cluster::{self, Cluster, Phase};
 use super::traffic::Sums;
 use super::{STEPS, State, elapsed};
 use crate::load::Demand;
-use crate::scenario::{PODS_MAX, Setup};
+use crate::scenario::{PODS_MAX, Scenario};
 use model::revision::Metric;
 use policy::hpa::{self, Container, ContainerKind, ContainerUsage, PodMetrics, Quantities, Readiness, Resource};
 use policy::signal::Usage;
@@ -29,7 +29,7 @@ pub struct HpaSync {
 
 /// The scaling metric's value per ready pod. The load is shared equally.
 pub(super) struct Meter {
-    scenario: Arc<Setup>,
+    scenario: Arc<Scenario>,
     container: Arc<str>,
     /// Each second of the metric window, in thousandths.
     window: VecDeque<f64>,
@@ -38,19 +38,19 @@ pub(super) struct Meter {
 }
 
 pub(super) struct Hpa {
-    scenario: Arc<Setup>,
+    scenario: Arc<Scenario>,
     controller: hpa::Controller,
     pub(super) last: Option<HpaSync>,
 }
 
 impl Meter {
-    pub(super) fn new(scenario: Arc<Setup>) -> Meter {
+    pub(super) fn new(scenario: Arc<Scenario>) -> Meter {
         Meter { scenario, container: "app".into(), window: VecDeque::new(), cpu_load: None }
     }
 
     /// Takes in the second that has ended, and the load of the one that begins.
     pub(super) fn add(&mut self, ended: &Sums, offered: f64, ready: u32) {
-        let Setup { requests, pods, service: revision, demand, hpa, .. } = &*self.scenario;
+        let Scenario { requests, pods, service: revision, demand, hpa, .. } = &*self.scenario;
         let total = match (pods.cpu_target, revision.scale.metric) {
             (Some(_), _) if *demand == Demand::Cpu => {
                 self.cpu_load = Some((offered * requests.cores * 1000.0).round() as i64);
@@ -105,13 +105,13 @@ impl Meter {
 }
 
 impl Hpa {
-    pub(super) fn new(scenario: Arc<Setup>) -> Hpa {
+    pub(super) fn new(scenario: Arc<Scenario>) -> Hpa {
         Hpa { scenario, controller: hpa::Controller::default(), last: None }
     }
 
     /// Runs a sync if one is due. A request metric becomes a custom metric of the pods.
     pub(super) fn sync(&mut self, meter: &Meter, cluster: &mut Cluster) {
-        let Setup { hpa: settings, service: revision, pods, .. } = &*self.scenario;
+        let Scenario { hpa: settings, service: revision, pods, .. } = &*self.scenario;
         if !cluster.step.is_multiple_of(settings.sync_period.as_secs() * STEPS) {
             return;
         }

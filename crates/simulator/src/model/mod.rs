@@ -4,7 +4,7 @@
 //! order of [`Simulation::step`].
 
 mod cluster;
-pub(crate) mod events;
+mod events;
 #[cfg(test)]
 mod fallback_tests;
 mod flow;
@@ -21,19 +21,18 @@ mod traffic;
 mod wake_tests;
 mod zeroscale;
 
-pub use crate::released::due;
 pub use events::{Event, EventKind};
 pub use hpa::HpaSync;
 pub use outcome::{Outcome, State, Summary};
+pub use requests::{Call, End};
 pub use zeroscale::DOWNTIME;
 
-use crate::scenario::{Policy, Setup};
+use crate::scenario::{Policy, Scenario};
 use cluster::Cluster;
 use flow::Flow;
 use hpa::{Hpa, Meter};
 use model::moment::Moment;
 use outcome::Totals;
-use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 use zeroscale::Zeroscale;
@@ -45,8 +44,8 @@ const STEP_SECONDS: f64 = 1.0 / STEPS as f64;
 const BEGINS: Moment = Moment::from_unix_millis(1_700_000_000_000);
 
 /// One run in progress.
-pub struct Simulation<'a> {
-    scenario: Arc<Setup>,
+pub struct Simulation {
+    scenario: Arc<Scenario>,
     step: u64,
     scaler: Scaler,
     cluster: Cluster,
@@ -54,8 +53,6 @@ pub struct Simulation<'a> {
     meter: Meter,
     totals: Totals,
     dozing_steps: u64,
-    /// The released type borrows its scenario.
-    borrowed: PhantomData<&'a ()>,
 }
 
 enum Scaler {
@@ -64,10 +61,9 @@ enum Scaler {
     Fixed(u32),
 }
 
-impl<'a> Simulation<'a> {
+impl Simulation {
     /// A run before its first step.
-    #[doc(hidden)]
-    pub fn of(scenario: Arc<Setup>) -> Simulation<'a> {
+    pub fn new(scenario: Arc<Scenario>) -> Simulation {
         let scaler = match scenario.policy {
             Policy::Zeroscale { compat, silence, burst_reports } => {
                 let config = autoscaler::Config { compat, silence, ..autoscaler::Config::default() };
@@ -85,7 +81,6 @@ impl<'a> Simulation<'a> {
             totals: Totals::default(),
             dozing_steps: 0,
             scenario,
-            borrowed: PhantomData,
         }
     }
 
@@ -141,13 +136,12 @@ impl<'a> Simulation<'a> {
     }
 
     /// The calls that have ended so far, if the scenario follows single requests.
-    pub(crate) fn calls(&self) -> Option<&[requests::Call]> {
+    pub fn calls(&self) -> Option<&[requests::Call]> {
         self.traffic.calls()
     }
 
-    /// The changes so far, including those that [`Outcome::events`] has no kind for.
-    #[doc(hidden)]
-    pub fn changes(&self) -> &[(Duration, events::Change)] {
+    /// The events so far.
+    pub fn events(&self) -> &[Event] {
         &self.cluster.events.0
     }
 
@@ -172,7 +166,7 @@ impl<'a> Simulation<'a> {
             _ => Vec::new(),
         };
         let summary = self.totals.summary(&self.cluster, &self.traffic.finish(self.step));
-        Outcome { summary, timeline: self.totals.timeline, events: self.cluster.events.into_list(), recording }
+        Outcome { summary, timeline: self.totals.timeline, events: self.cluster.events.0, recording }
     }
 }
 

@@ -1,7 +1,7 @@
 //! One group of equal nodes, and the Cluster Autoscaler's loop over it. Times are whole seconds.
 
 use super::STEPS;
-use super::events::{Change, EventKind, Events};
+use super::events::{EventKind, Events};
 use crate::scenario::NodeGroup;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -116,7 +116,7 @@ impl Nodes {
             let utilization = (i64::from(node.pods) * self.request) as f64 / self.group.cpu as f64;
             if utilization >= self.group.utilization_threshold || pending > 0 || u64::from(node.pods) > room {
                 if node.unneeded_since.take().is_some() {
-                    events.push(now * STEPS, Change::NodeNeededAgain(node.number));
+                    events.push(now * STEPS, EventKind::NodeNeededAgain(node.number));
                 }
             } else if node.unneeded_since.is_none() {
                 node.unneeded_since = Some(now);

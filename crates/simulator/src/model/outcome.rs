@@ -13,7 +13,7 @@ pub struct Outcome {
     /// The state at the end of each second, with the most requests that waited during it.
     pub timeline: Vec<State>,
     /// The changes in the cluster, in order.
-    pub events: Vec<Event>,
+    pub(crate) events: Vec<Event>,
     /// The lines of the recording, if one was requested.
     pub recording: Vec<u8>,
 }
@@ -29,7 +29,7 @@ pub struct State {
     /// Pods that take requests.
     pub ready: u32,
     /// Deleted pods that are not gone yet.
-    pub terminating: u32,
+    pub(crate) terminating: u32,
     /// All nodes.
     pub nodes: u32,
     /// Nodes that have booted, including draining ones.

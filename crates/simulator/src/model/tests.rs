@@ -1,7 +1,7 @@
 use super::*;
 
 fn run(yaml: &str) -> Outcome {
-    Simulation::of(Setup::parse(yaml).unwrap().into()).finish()
+    Simulation::new(Scenario::parse(yaml).unwrap().into()).finish()
 }
 
 fn events(outcome: &Outcome, word: &str) -> Vec<String> {
@@ -132,9 +132,9 @@ fn a_scan_drains_many_empty_nodes_but_only_one_with_pods() {
     );
     // The first evicted pod lands on node 2, which is then half full and needed again.
     assert_eq!(events(&run(&nodes(4)), "draining"), ["620 node-1 draining", "630 node-3 draining"]);
-    let mut simulation = Simulation::of(Setup::parse(&nodes(4)).unwrap().into());
+    let mut simulation = Simulation::new(Scenario::parse(&nodes(4)).unwrap().into());
     while simulation.step() {}
-    assert!(simulation.changes().contains(&(Duration::from_secs(630), events::Change::NodeNeededAgain(2))));
+    assert!(simulation.events().contains(&Event { at: Duration::from_secs(630), kind: EventKind::NodeNeededAgain(2) }));
 }
 
 #[test]

@@ -5,7 +5,7 @@
 use super::{STEPS, steps};
 use crate::load::{SECONDS_MAX, Sample};
 use crate::random::Random;
-use crate::scenario::{Distribution, Durations, Setup};
+use crate::scenario::{Distribution, Durations, Scenario};
 
 /// A step's requests get at most this many different durations, which bounds its cost at any rate.
 const GROUPS_MAX: f64 = 32.0;
@@ -27,7 +27,7 @@ pub(super) struct RequestTimes {
 }
 
 impl RequestTimes {
-    pub(super) fn new(scenario: &Setup) -> RequestTimes {
+    pub(super) fn new(scenario: &Scenario) -> RequestTimes {
         RequestTimes {
             durations: scenario.variation.durations.clone(),
             mean: scenario.requests.duration,
@@ -78,7 +78,7 @@ pub(super) struct StartTimes {
 }
 
 impl StartTimes {
-    pub(super) fn new(scenario: &Setup) -> StartTimes {
+    pub(super) fn new(scenario: &Scenario) -> StartTimes {
         StartTimes {
             distribution: scenario.variation.starts.clone(),
             random: Random::stream(scenario.variation.seed, START_STREAM),

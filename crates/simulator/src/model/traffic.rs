@@ -6,7 +6,7 @@ use super::times::RequestTimes;
 use super::{STEP_SECONDS, STEPS, steps};
 use crate::random::Random;
 use crate::scenario::habits::Habits;
-use crate::scenario::{Arrivals, Clients, Requests, Setup};
+use crate::scenario::{Arrivals, Clients, Requests, Scenario};
 use policy::scaling::capacity::Responses;
 use std::collections::BTreeMap;
 
@@ -52,7 +52,7 @@ pub(super) struct Traffic {
 }
 
 impl Traffic {
-    pub(super) fn new(scenario: &Setup) -> Traffic {
+    pub(super) fn new(scenario: &Scenario) -> Traffic {
         let requests = scenario.requests;
         let seed = if let Arrivals::Poisson(seed) = requests.arrivals { seed } else { 0 };
         Traffic {

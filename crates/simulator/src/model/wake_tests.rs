@@ -1,18 +1,21 @@
 //! Wake-ups and backlogs, against Knative's algorithm on the same load.
 
 use super::{Outcome, Simulation};
-use crate::internal::{Habits, run_with};
-use crate::scenario::Setup;
+use crate::scenario::{Habits, Scenario};
 
 /// A trickle, so that the first wake-up, which has no history, does not set the peak.
 const HISTORY: &str = "0s: 0.5, 70s: 0";
+
+fn run_with(yaml: &str, habits: Habits) -> Outcome {
+    Simulation::new(Scenario { habits, ..Scenario::parse(yaml).unwrap() }.into()).finish()
+}
 
 fn run(settings: &str, steps: &str, policy: &str) -> Outcome {
     let unit = if settings.contains("closed") { "concurrency" } else { "rps" };
     let yaml = format!(
         "{{policy: {policy}, duration: 330s, max-scale: 0, {settings}, load: {{unit: {unit}, steps: {{{steps}}}}}}}"
     );
-    Simulation::of(Setup::parse(&yaml).unwrap().into()).finish()
+    Simulation::new(Scenario::parse(&yaml).unwrap().into()).finish()
 }
 
 fn app(limit: u32, request: &str, start: &str) -> String {
@@ -126,7 +129,7 @@ fn paced_clients_get_the_pods_for_their_average_wherever_they_fall_in_the_second
     let load = "min-scale: 1, arrivals: even, load: {unit: rps, steps: {0s: 50}}";
     let yaml = format!("{{duration: 5m, {}, {load}}}", app(10, "100ms", "1s"));
     for step in [0, 5, 10, 15, 19] {
-        let outcome = run_with(&yaml, Habits { paced_at: Some(step), warm_up: 0.0 }).unwrap();
+        let outcome = run_with(&yaml, Habits { paced_at: Some(step), warm_up: 0.0 });
         // At one pod, 15 requests are in flight on average. The peak of 50 would order eight pods.
         assert!(outcome.summary.peak_pods <= 3, "{step}: {:?}", outcome.events);
     }
@@ -137,7 +140,7 @@ fn at_most_ten_pods_outlast_a_wake_up_with_slow_first_requests() {
     let [early, late] = [40, 50].map(|seconds| {
         let load = "max-scale: 40, profile: {request: 200ms, start: 2s}, load: {unit: rps, steps: {1s: 20}}";
         let yaml = format!("{{duration: {seconds}s, arrivals: even, {}, {load}}}", app(2, "200ms", "2s"));
-        run_with(&yaml, Habits { paced_at: None, warm_up: 3.0 }).unwrap().summary
+        run_with(&yaml, Habits { paced_at: None, warm_up: 3.0 }).summary
     });
     assert!(early.peak_pods > 10);
     assert!(late.pod_seconds - early.pod_seconds <= 100.0, "{early:?} {late:?}");

@@ -6,14 +6,13 @@ use super::cluster::{self, Cluster, Phase};
 use super::flow::Flow;
 use super::hpa::Meter;
 use super::traffic::Sums;
-use crate::scenario::Setup;
+use crate::scenario::Scenario;
 use autoscaler::diagnostics::record::{Ask, Recording};
 use autoscaler::{Autoscaler, Config};
 use model::moment::Moment;
 use model::revision::{Metric, RevisionId};
-use model::service::{Order, Pod, PodState, ServiceSpec, ServiceView, Snapshot};
+use model::service::{Order, Path, Pod, PodName, PodState, ServiceSpec, ServiceView, Snapshot};
 use model::stat::{Stat, StatBatch};
-use model::world::{Path, PodName};
 use policy::hpa::Resource;
 use policy::scaling::capacity::Responses;
 use policy::scaling::saved::Saved;
@@ -29,7 +28,7 @@ pub const DOWNTIME: usize = 3;
 const BURST_INTERVAL: u64 = 2;
 
 pub(super) struct Zeroscale {
-    scenario: Arc<Setup>,
+    scenario: Arc<Scenario>,
     config: Config,
     /// Steps between decisions, and their offset after the reports.
     tick: (u64, u64),
@@ -65,7 +64,7 @@ struct Activator {
 }
 
 impl Zeroscale {
-    pub(super) fn new(scenario: Arc<Setup>, config: Config, reports_bursts: bool) -> Zeroscale {
+    pub(super) fn new(scenario: Arc<Scenario>, config: Config, reports_bursts: bool) -> Zeroscale {
         Zeroscale {
             scenario: scenario.clone(),
             tick: (super::steps(config.tick.as_secs_f64()), super::steps(config.after_reports.as_secs_f64())),

@@ -1,6 +1,6 @@
 //! What a service would cost if it were always on.
 
-use crate::scenario::Setup;
+use crate::scenario::Scenario;
 use model::revision::Metric;
 use policy::hpa::ResourceTarget;
 
@@ -8,7 +8,7 @@ const MINUTE: usize = 60;
 
 /// The pods that carry the busiest minute at the target: at least one, and at most `max-scale`. It does
 /// not depend on the policy, so that an overshoot does not pass for a saving.
-pub(super) fn pods(scenario: &Setup) -> u32 {
+pub(super) fn pods(scenario: &Scenario) -> u32 {
     let seconds = &scenario.load.seconds;
     let scale = &scenario.service.scale;
     let open_share = scenario.variation.durations.open_share();

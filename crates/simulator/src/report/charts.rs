@@ -3,7 +3,7 @@
 use super::{Report, Run};
 use crate::load::Demand;
 use crate::model::State;
-use crate::scenario::Setup;
+use crate::scenario::Scenario;
 use serde_json::{Value, json};
 
 /// Points per curve. In a longer run each point covers several seconds.
@@ -35,7 +35,7 @@ fn maxima<T>(seconds: &[T], interval: usize, value: impl Fn(&T) -> f64) -> Vec<f
 }
 
 impl Curves {
-    pub(super) fn new(scenario: &Setup, timeline: &[State], longest: usize) -> Curves {
+    pub(super) fn new(scenario: &Scenario, timeline: &[State], longest: usize) -> Curves {
         let interval = interval(longest);
         let factor = scenario.requests.concurrency_per(scenario.demand);
         let count = |count: fn(&State) -> u32| maxima(timeline, interval, |state| count(state).into());

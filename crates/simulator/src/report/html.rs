@@ -1,6 +1,7 @@
 //! The HTML report: tables rendered here, and charts drawn by an embedded script.
 
 use super::{Report, Run, charts};
+use crate::model::Event;
 use crate::text;
 use std::time::Duration;
 
@@ -79,7 +80,7 @@ fn details(run: &Run) -> String {
     };
     let settings: String = run.settings.iter().map(|(key, value)| row(key, value)).collect();
     let listed = run.events.iter().take(EVENTS_MAX);
-    let mut events: String = listed.map(|(at, change)| row(&text::duration(*at), &change.to_string())).collect();
+    let mut events: String = listed.map(|Event { at, kind }| row(&text::duration(*at), &kind.to_string())).collect();
     if run.events.len() > EVENTS_MAX {
         events += &row("…", "--events prints the rest");
     }

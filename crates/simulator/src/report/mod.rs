@@ -5,10 +5,10 @@ mod charts;
 mod figures;
 mod html;
 
-use crate::model::events::Change;
+use crate::model::Event;
 use crate::model::requests::{Call, End};
 use crate::model::{Simulation, Summary};
-use crate::scenario::{PODS_MAX, Policy, Setup};
+use crate::scenario::{PODS_MAX, Policy, Scenario};
 use crate::text;
 use charts::Curves;
 use figures::Figure;
@@ -39,7 +39,7 @@ struct Run {
     calls: Option<Calls>,
     /// The pods and the pod-seconds of the service if it were always on.
     always_on: (u32, f64),
-    events: Vec<(Duration, Change)>,
+    events: Vec<Event>,
     curves: Curves,
 }
 
@@ -86,10 +86,10 @@ impl Report {
         Report { name: name.to_owned(), seconds, notes, runs: Vec::new() }
     }
 
-    pub(crate) fn add(&mut self, label: &str, settings: Vec<(String, String)>, scenario: &Setup, run: Simulation<'_>) {
+    pub(crate) fn add(&mut self, label: &str, settings: Vec<(String, String)>, scenario: &Scenario, run: Simulation) {
         let dozing_seconds = run.dozing_seconds();
         let calls = run.calls().map(Calls::of);
-        let events = run.changes().to_vec();
+        let events = run.events().to_vec();
         let outcome = run.finish();
         let policy = match scenario.policy {
             Policy::Zeroscale { compat: Compat::Better, .. } => "zeroscale",
@@ -139,7 +139,8 @@ impl Report {
         if with_events {
             for run in &self.runs {
                 lines.extend((self.runs.len() > 1).then(|| run.label.clone()));
-                lines.extend(run.events.iter().map(|(at, change)| format!("{:>12}  {change}", text::duration(*at))));
+                lines
+                    .extend(run.events.iter().map(|Event { at, kind }| format!("{:>12}  {kind}", text::duration(*at))));
                 lines.push(String::new());
             }
         }
@@ -179,7 +180,8 @@ impl Report {
                 object["failed_share"] = json!(calls.failed);
             }
             if with_events {
-                let event = |(at, change): &(Duration, Change)| json!({"at_seconds": at.as_secs_f64(), "what": change.to_string()});
+                let event =
+                    |Event { at, kind }: &Event| json!({"at_seconds": at.as_secs_f64(), "what": kind.to_string()});
                 object["events"] = run.events.iter().map(event).collect();
             }
             object

@@ -5,15 +5,15 @@ pub(crate) mod document;
 pub(crate) mod habits;
 mod keys;
 pub(crate) mod manifest;
-pub(crate) mod overload;
+pub mod overload;
 mod read;
 pub(crate) mod scaling;
 #[cfg(test)]
 mod tests;
 pub(crate) mod values;
 
-pub use crate::released::Scenario;
-pub(crate) use distribution::Distribution;
+pub use distribution::Distribution;
+pub use habits::Habits;
 
 use crate::load::{Demand, Load, Sample};
 use model::compat::Compat;
@@ -25,13 +25,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// The most pods that the model creates, whatever a policy orders.
-pub const PODS_MAX: u32 = 10_000;
+pub(crate) const PODS_MAX: u32 = 10_000;
 
 /// Everything that determines a run.
 #[derive(Clone, Debug)]
-#[doc(hidden)]
-pub struct Setup {
-    pub(crate) habits: habits::Habits,
+pub struct Scenario {
+    pub habits: Habits,
     /// The offered load.
     pub load: Load,
     /// What the load was given as. A CPU load is the pods' usage as it stands; otherwise usage
@@ -42,7 +41,7 @@ pub struct Setup {
     /// What decides the number of pods.
     pub(crate) policy: Policy,
     /// The service's concurrency limit and scaling settings.
-    pub(crate) service: Arc<ServiceSpec>,
+    pub service: Arc<ServiceSpec>,
     /// The pods.
     pub pods: Pods,
     /// The settings of the HPA algorithm.
@@ -56,13 +55,13 @@ pub struct Setup {
     pub(crate) variation: Variation,
     /// What the autoscaler has learned before the run.
     pub(crate) learned: Profile,
-    pub(crate) overload: Option<overload::Overload>,
+    pub overload: Option<overload::Overload>,
 }
 
-impl Setup {
+impl Scenario {
     /// A run without nodes, in which all requests take the same time.
-    pub fn new(load: Load, demand: Demand, requests: Requests, policy: Policy, service: ServiceSpec) -> Setup {
-        Setup {
+    pub fn new(load: Load, demand: Demand, requests: Requests, policy: Policy, service: ServiceSpec) -> Scenario {
+        Scenario {
             habits: habits::Habits::default(),
             load,
             demand,
@@ -185,13 +184,13 @@ pub struct Pods {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Hpa {
     /// Time between the syncs of [`Policy::Hpa`].
-    pub sync_period: Duration,
+    pub(crate) sync_period: Duration,
     /// The period that a usage sample covers.
-    pub metric_window: Duration,
+    pub(crate) metric_window: Duration,
     /// The controller's settings, for [`Policy::Hpa`].
-    pub controller: hpa::Settings,
+    pub(crate) controller: hpa::Settings,
     /// The `behavior` block.
-    pub behavior: Option<hpa::Behavior>,
+    pub(crate) behavior: Option<hpa::Behavior>,
 }
 
 impl Default for Hpa {
@@ -204,27 +203,27 @@ impl Default for Hpa {
 
 /// A group of equal nodes under the Cluster Autoscaler. Its durations are whole seconds.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct NodeGroup {
+pub(crate) struct NodeGroup {
     /// Allocatable millicores of a node.
-    pub cpu: i64,
+    pub(crate) cpu: i64,
     /// Nodes that are ready at the beginning.
-    pub initial: u32,
+    pub(crate) initial: u32,
     /// The smallest size of the group.
-    pub min: u32,
+    pub(crate) min: u32,
     /// The largest size of the group.
-    pub max: u32,
+    pub(crate) max: u32,
     /// Time from adding a node until it is ready.
-    pub boot: Duration,
+    pub(crate) boot: Duration,
     /// Time between the Cluster Autoscaler's scans.
-    pub scan_interval: Duration,
+    pub(crate) scan_interval: Duration,
     /// A node may be unneeded below this share of requested CPU.
-    pub utilization_threshold: f64,
+    pub(crate) utilization_threshold: f64,
     /// How long a node must be unneeded before it is drained.
-    pub unneeded_time: Duration,
+    pub(crate) unneeded_time: Duration,
     /// No node is drained for this long after one was added.
-    pub delay_after_add: Duration,
+    pub(crate) delay_after_add: Duration,
     /// Time from draining a node until it is gone.
-    pub delete_delay: Duration,
+    pub(crate) delete_delay: Duration,
 }
 
 impl Requests {

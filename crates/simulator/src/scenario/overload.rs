@@ -3,7 +3,7 @@
 use super::document::Document;
 use super::read::{DAY, HOUR};
 use super::values::{choice, count, duration};
-use super::{Arrivals, Distribution, PODS_MAX, Policy, Setup};
+use super::{Arrivals, Distribution, PODS_MAX, Policy, Scenario};
 use crate::error::InputError;
 use model::compat::Compat;
 use policy::admission::pick::Rule;
@@ -23,7 +23,7 @@ pub struct Overload {
     pub failures: Failures,
     /// The proxies follow the default mode: they reorder the queue, hold abandoned requests and eject failing pods.
     pub has_rules: bool,
-    pub balancer: Rule,
+    pub(crate) balancer: Rule,
     /// The activator sends a pod this many times its limit, as several do together if their requests cannot be handed
     /// back. The excess waits in the pod's sidecar.
     pub overbooking: u32,
@@ -134,7 +134,7 @@ pub struct Failures {
 
 impl Overload {
     /// `None` without any of the keys.
-    pub(super) fn read(document: &Document, setup: &Setup) -> Result<Option<Overload>, InputError> {
+    pub(super) fn read(document: &Document, setup: &Scenario) -> Result<Option<Overload>, InputError> {
         let Some(key) = KEYS.into_iter().find(|key| document.has(key)) else { return Ok(None) };
         if setup.requests.arrivals == Arrivals::Fluid {
             return Err(document.error(key, "needs whole requests, which `arrivals: fluid` does not have"));

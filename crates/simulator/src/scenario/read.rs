@@ -4,7 +4,8 @@ use super::document::Document;
 use super::overload::Overload;
 use super::values::{self, choice, count, cpu, duration, whole_seconds};
 use super::{
-    Arrivals, Clients, Distribution, Durations, NodeGroup, PODS_MAX, Pods, Policy, Requests, Setup, Variation, scaling,
+    Arrivals, Clients, Distribution, Durations, NodeGroup, PODS_MAX, Pods, Policy, Requests, Scenario, Variation,
+    scaling,
 };
 use crate::error::InputError;
 use crate::load::{Demand, Load, Profile, Second};
@@ -23,17 +24,17 @@ pub(super) const DAY: Duration = Duration::from_secs(86_400);
 /// About the share of their memory that dozing apps keep.
 const DOZE_COST: f64 = 0.25;
 
-impl Setup {
+impl Scenario {
     /// Reads a scenario whose load consists of shapes.
     ///
     /// # Errors
     /// A message that names the line and the key.
-    pub fn parse(yaml: &str) -> Result<Setup, InputError> {
+    pub fn parse(yaml: &str) -> Result<Scenario, InputError> {
         let document = Document::parse("scenario", yaml)?;
-        Setup::read(&document, &Profile::read(&document, None, scaling::default_unit(&document)?)?)
+        Scenario::read(&document, &Profile::read(&document, None, scaling::default_unit(&document)?)?)
     }
 
-    pub(crate) fn read(document: &Document, profile: &Profile) -> Result<Setup, InputError> {
+    pub(crate) fn read(document: &Document, profile: &Profile) -> Result<Scenario, InputError> {
         let demand = profile.unit.demand();
         let scaling::Scaling { policy, revision, cpu_target, hpa } = scaling::read(document)?;
         let seed = document.or("seed", 0, count(0, u32::MAX))?.into();
@@ -81,7 +82,7 @@ impl Setup {
             ..backlog::Profile::default()
         };
         let service = revision.into();
-        let setup = Setup {
+        let setup = Scenario {
             habits: Default::default(),
             load,
             demand,
@@ -97,7 +98,7 @@ impl Setup {
             learned,
             overload: None,
         };
-        Ok(Setup { overload: Overload::read(document, &setup)?, ..setup })
+        Ok(Scenario { overload: Overload::read(document, &setup)?, ..setup })
     }
 }
 

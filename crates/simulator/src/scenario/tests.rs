@@ -6,7 +6,7 @@ const BASE: &str = "duration: 1m\nload: {constant: 3}\n";
 fn keys_may_be_written_as_flags_or_as_in_kubernetes() {
     let yaml = "containerConcurrency: 10\ntarget_utilization_percentage: 50%\nnodes.cpu: 1500m\n\
         behavior:\n  scaleDown:\n    policies:\n    - {type: Pods, value: 2, periodSeconds: 60}\n";
-    let scenario = Setup::parse(&format!("{BASE}{yaml}")).unwrap();
+    let scenario = Scenario::parse(&format!("{BASE}{yaml}")).unwrap();
     assert_eq!((scenario.service.scale.target, scenario.nodes.unwrap().cpu), (5.0, 1500));
     let policy = hpa::Policy { kind: hpa::PolicyKind::Pods, value: 2, period: Duration::from_secs(60) };
     assert_eq!(scenario.hpa.behavior.unwrap().scale_down.policies, [policy]);
@@ -14,7 +14,7 @@ fn keys_may_be_written_as_flags_or_as_in_kubernetes() {
 
 #[test]
 fn an_empty_behavior_differs_from_none() {
-    let behavior = |yaml| Setup::parse(&format!("{BASE}{yaml}")).unwrap().hpa.behavior;
+    let behavior = |yaml| Scenario::parse(&format!("{BASE}{yaml}")).unwrap().hpa.behavior;
     assert_eq!((behavior("behavior: {}"), behavior("behavior:")), (Some(hpa::Behavior::default()), None));
 }
 
@@ -22,7 +22,7 @@ fn an_empty_behavior_differs_from_none() {
 fn shapes_add_up_and_rates_become_concurrency() {
     let yaml =
         "duration: 4\nrequest-duration: 500ms\nload:\n  unit: rps\n  scale: 2\n  constant: 1\n  steps: {2: 10, 3s: 0}";
-    let offered: Vec<f64> = Setup::parse(yaml).unwrap().load.seconds.iter().map(|second| second.offered).collect();
+    let offered: Vec<f64> = Scenario::parse(yaml).unwrap().load.seconds.iter().map(|second| second.offered).collect();
     assert_eq!(offered, [1.0, 1.0, 11.0, 1.0]);
 }
 
@@ -51,14 +51,14 @@ fn errors_name_the_line_and_the_key() {
         ("profile: {request: 0s}", "scenario:3: profile.request: `0s` is not between"),
         ("metric: cpu\nload.unit: rps", "scenario: cpu-per-request: missing"),
     ] {
-        let error = Setup::parse(&format!("{BASE}{yaml}")).unwrap_err().into_message();
+        let error = Scenario::parse(&format!("{BASE}{yaml}")).unwrap_err().into_message();
         assert!(error.starts_with(expected), "{yaml}: {error}");
     }
     assert!(
-        Setup::parse("duration: 32d\nload: {constant: 1}")
+        Scenario::parse("duration: 32d\nload: {constant: 1}")
             .unwrap_err()
             .into_message()
             .contains("not between 1s and 744h")
     );
-    assert!(Setup::parse("a: [\n").unwrap_err().into_message().starts_with("scenario:1: invalid YAML"));
+    assert!(Scenario::parse("a: [\n").unwrap_err().into_message().starts_with("scenario:1: invalid YAML"));
 }

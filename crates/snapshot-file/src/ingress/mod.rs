@@ -10,7 +10,7 @@ mod route;
 use crate::schema::{Address, or_default};
 use guards::UserFiles;
 use model::revision::RevisionId;
-use model::world::{Protocol, Routes};
+use model::service::{Protocol, Routes};
 use routes::config::{Listener, Port, RouteConfig, Upstream};
 use routes::guards::UserSource;
 use routes::rule::Route;

@@ -5,7 +5,7 @@
 
 use super::route::Attached;
 use model::revision::RevisionId;
-use model::world::Routes;
+use model::service::Routes;
 use routes::host::covers as covers_host;
 use routes::rule::{Route, Rule};
 use routes::{Backend, Filters, Host, Target};

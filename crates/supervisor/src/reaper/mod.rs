@@ -15,7 +15,6 @@ mod client;
 mod protocol;
 mod raw;
 mod running;
-#[doc(hidden)]
 mod serve;
 mod spawn;
 mod supervisor;

@@ -3,7 +3,7 @@
 
 use model::moment::Moment;
 use model::revision::RevisionId;
-use model::world::Routes;
+use model::service::Routes;
 use std::ffi::OsString;
 use std::process::ExitCode;
 use std::sync::Arc;

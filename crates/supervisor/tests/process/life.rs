@@ -1,8 +1,7 @@
 //! Starting, restarting and removing pods.
 
 use crate::support::{Harness, NEVER, apps, http_check};
-use model::service::{PodState, Snapshot};
-use model::world::Path;
+use model::service::{Path, PodState, Snapshot};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -164,7 +163,7 @@ async fn pods_over_the_limit_are_counted_until_no_longer_wanted() {
     harness.hold(&[]);
     harness.want(5).await;
     harness.until_ready(2).await;
-    let mut world = harness.platform.world.clone();
+    let mut world = harness.platform.snapshots.clone();
     let over_limit = |world: &Snapshot| world.revisions[&crate::support::web()].over_limit;
     let waiting = world.wait_for(|world| over_limit(world) == 3);
     tokio::time::timeout(crate::support::DEADLINE, waiting).await.unwrap().unwrap();

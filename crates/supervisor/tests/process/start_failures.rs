@@ -1,8 +1,7 @@
 //! Reporting and retrying failed starts.
 
 use crate::support::{Harness, apps, command, config_for, http_check, links_without_sidecars};
-use model::service::PodState;
-use model::world::{StartFailure, StartFailureKind};
+use model::service::{PodState, StartFailure, StartFailureKind};
 use std::os::unix::fs::PermissionsExt;
 use std::time::Duration;
 use supervisor::config::Config;
@@ -195,7 +194,7 @@ async fn without_sidecars_no_pod_becomes_ready() {
     let shutdown = tokio_util::sync::CancellationToken::new();
     let (mut platform, _control) =
         supervisor::setup::start(config, links_without_sidecars(), shutdown.clone()).unwrap();
-    let seen = platform.world.wait_for(|world| world.revisions[&crate::support::web()].start_failure.is_some());
+    let seen = platform.snapshots.wait_for(|world| world.revisions[&crate::support::web()].start_failure.is_some());
     let world = tokio::time::timeout(crate::support::DEADLINE, seen).await.unwrap().unwrap().clone();
     let view = &world.revisions[&crate::support::web()];
     assert!(view.start_failure.as_ref().unwrap().text.contains("sidecar"), "{:?}", view.start_failure);

@@ -90,8 +90,7 @@ kind: Role
 {{ include "zeroscale.metadata" (list . "autoscaler") }}
 rules:
   - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create]}
-  # Replicas of earlier releases use patch, and still run during an upgrade.
-  - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [zeroscale-autoscaler], verbs: [get, update, patch]}
+  - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [zeroscale-autoscaler], verbs: [get, update]}
   - {apiGroups: [""], resources: [secrets], resourceNames: [zeroscale-webhook], verbs: [get, update]}
   # The conditions that take a replica out of service and let an activator drain.
   - {apiGroups: [""], resources: [pods/status], verbs: [patch]}

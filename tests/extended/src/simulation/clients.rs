@@ -4,7 +4,7 @@ use super::invariant::{Invariant, Violation};
 use super::setup::{MILLI, Micros};
 use super::shadow::{RequestId, Standing};
 use super::world::{Event, Turn, World};
-use model::world::Path;
+use model::service::Path;
 use policy::admission::admit::{Claim, PodKey, Refused, Slot, Ticket, Verdict};
 use policy::load::timeline::{Kind, MeterReport};
 

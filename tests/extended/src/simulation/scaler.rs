@@ -6,12 +6,11 @@ use super::setup::Setup;
 use model::compat::Compat;
 use model::moment::Moment;
 use model::revision::Metric;
+use model::service::Path;
 use model::stat::Stat;
-use model::world::Path;
 use policy::load::collect::Collection;
 use policy::scaling::active::{Active, Activity};
 use policy::scaling::decider::Status;
-use policy::scaling::limit::Overrides;
 use policy::scaling::scale::{Memory, Observed, Ready, decide};
 use policy::scaling::zero::{ZeroInput, ZeroState, ZeroVerdict};
 use std::time::Duration;
@@ -71,7 +70,7 @@ impl Scaler {
     pub(super) fn tick(&mut self, setup: &Setup, sight: Sight, now: Moment, found: &mut Vec<Violation>) -> ZeroVerdict {
         let ready = if sight.ready == 0 { Ready::NotFound } else { Ready::Pods(sight.ready) };
         let seen = Observed::new(self.collection.load(setup.spec.metric, now), ready);
-        let decision = decide(&setup.spec, &seen, &Overrides::NONE, &mut self.memory, now);
+        let decision = decide(&setup.spec, &seen, None, &mut self.memory, now);
         self.status.inform(decision.ok().as_ref().map(Status::from));
         let mut verdict = self.step(setup, sight, now, found);
         let mut steps = 1;

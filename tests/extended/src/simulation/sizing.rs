@@ -1,7 +1,8 @@
 //! Generates loads from a seed, and compares what the default and the strict mode make their users wait.
 
-use simulator::internal::{Habits, InputError};
 use simulator::model::Summary;
+use simulator::scenario::Habits;
+use simulator::{InputError, Scenario, Simulation};
 use std::fmt::{self, Write};
 use tests::support::draw::{Draw, spread};
 
@@ -142,8 +143,10 @@ pub fn steady_goals(loads: &[Comparison]) -> [(&'static str, bool); 3] {
 impl Comparison {
     fn new(load: Load) -> Result<Comparison, String> {
         let run = |policy| {
-            simulator::internal::run_with(&format!("{}policy: {policy}\n", load.yaml), load.habits)
-                .map_err(InputError::into_message)
+            let yaml = format!("{}policy: {policy}\n", load.yaml);
+            let mut scenario = Scenario::parse(&yaml).map_err(InputError::into_message)?;
+            scenario.habits = load.habits;
+            Ok::<_, String>(Simulation::new(scenario.into()).finish())
         };
         Ok(Comparison { ours: run("zeroscale")?.summary, strict: run("knative")?.summary, load })
     }

@@ -12,7 +12,7 @@ use super::shadow::{RequestId, Shadow};
 use super::trace::Trace;
 use super::{clients::Client, platform::Pod};
 use model::moment::Moment;
-use model::world::Path;
+use model::service::Path;
 use policy::admission::admit::{Admission, PodKey, Ticket};
 use policy::load::timeline::Meter;
 use std::cmp::{Ordering, Reverse};

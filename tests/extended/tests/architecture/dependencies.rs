@@ -67,16 +67,6 @@ fn no_component_depends_on_another() {
     assert!(!needs.contains("supervisor") && !needs.contains("snapshot-file"), "{needs:?}");
 }
 
-#[test]
-fn no_program_depends_on_a_crate_of_released_paths() {
-    for program in ["queue-proxy", "activator", "autoscaler", "zeroscale"] {
-        let needs = needs(program);
-        for released in ["plumbing", "platform", "kubernetes"] {
-            assert!(!needs.contains(released), "{program} needs {released}");
-        }
-    }
-}
-
 /// An edit of the controller then recompiles no other program.
 #[test]
 fn only_the_autoscaler_depends_on_the_controller() {

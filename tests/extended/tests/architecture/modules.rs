@@ -1,18 +1,7 @@
 //! Which modules may import which.
 
-use crate::sources::{Reference, Sources, WORKSPACE, is_test, within};
+use crate::sources::{Reference, Sources, within};
 use std::collections::BTreeSet;
-
-const FACADES: [&str; 3] = ["plumbing", "platform", "kubernetes"];
-
-/// The live modules whose released types have a field or variant for the released API, and what each must name.
-const HELD_FOR_RELEASES: [(&str, &str); 5] = [
-    ("activator", "activator::released::Inputs"),
-    ("autoscaler::scaler", "policy::released::convert::Converter"),
-    ("http_proxy::body", "http_proxy::released::reason::Reason"),
-    ("http_proxy::body::incoming", "http_proxy::released::http1::Requested"),
-    ("http_proxy::body::meter", "http_proxy::released::reason::Reason"),
-];
 
 /// What `module` names outside its unit tests. Fails for an unknown module, so a rename cannot disable a rule.
 fn references<'a>(sources: &'a Sources, module: &str) -> Vec<&'a Reference> {
@@ -87,40 +76,4 @@ fn the_files_of_the_scaler_and_its_diagnostics_import_each_other_without_a_cycle
     for module in ["scaler", "scaler::history", "scaler::recording", "diagnostics", "diagnostics::why"] {
         assert_no_cycle(&sources, &format!("autoscaler::{module}"));
     }
-}
-
-/// Whether the module exists only for compatibility, or tests code that does.
-fn is_released_code(module: &str) -> bool {
-    let package = module.split([':', '/']).next().unwrap();
-    module.contains("released") || FACADES.contains(&package)
-}
-
-/// The paths that lead to a frozen item: the re-exports from a `released` module, and the re-exports of those.
-fn frozen_paths() -> BTreeSet<&'static str> {
-    let re_exports = WORKSPACE.references.iter().filter_map(|it| Some((it.re_exported_as.as_deref()?, &it.to)));
-    let mut frozen = BTreeSet::from(FACADES);
-    loop {
-        let known = frozen.clone();
-        let leads_there = |to: &str| to.contains("::released::") || known.contains(to);
-        frozen.extend(re_exports.clone().filter(|(_, to)| leads_there(to)).map(|(path, _)| path));
-        if frozen == known {
-            return frozen;
-        }
-    }
-}
-
-/// This holds for tests and benchmarks too.
-#[test]
-fn only_released_code_uses_frozen_items_and_old_paths() {
-    let mut old_paths = frozen_paths();
-    old_paths.extend(WORKSPACE.released.iter().map(String::as_str));
-    let is_in_released_module = |path: &str| path.contains("::released::") && !is_test(path);
-    let is_old = |path: &str| is_in_released_module(path) || old_paths.iter().any(|old| within(path, old));
-    let samples = ["plumbing::conn", "autoscaler::ingest", "autoscaler::Links", "policy::world::Pod", "routes::Rule"];
-    assert!(samples.into_iter().all(is_old));
-
-    let ours = WORKSPACE.references.iter().filter(|it| !is_released_code(&it.from) && it.re_exported_as.is_none());
-    let is_held = |it: &Reference| HELD_FOR_RELEASES.iter().any(|(from, to)| it.from == *from && within(&it.to, to));
-    let uses: Vec<_> = ours.filter(|it| is_old(&it.to) && !is_held(it)).collect();
-    assert!(uses.is_empty(), "use the current types and paths: {uses:#?}");
 }

@@ -25,8 +25,6 @@ pub(crate) struct Sources {
     /// The modules that have a file of their own.
     pub(crate) files: BTreeSet<String>,
     pub(crate) references: Vec<Reference>,
-    /// Paths that exist only for compatibility: the items of `released.rs`, and hidden re-exports.
-    pub(crate) released: Vec<String>,
 }
 
 pub(crate) static WORKSPACE: LazyLock<Sources> = LazyLock::new(|| Sources::read("."));
@@ -78,33 +76,26 @@ impl Sources {
     }
 
     fn read_block(&mut self, code: TokenStream, module: &str, children: &[String]) {
-        let released_in = module.strip_suffix("::released");
         let tokens = Vec::from_iter(code);
         let mut rest = tokens.as_slice();
         while let [first, tail @ ..] = rest {
-            let re_exports = |tokens: &[TokenTree]| matches!(tokens, [a, b, ..] if is(a, "pub") && is(b, "use"));
-            rest = match (first, tail, released_in) {
-                (_, _, Some(parent)) if re_exports(rest) => self.read_released(&rest[2..], parent),
-                (TokenTree::Group(attribute), ..) if re_exports(tail) && is_hidden(attribute.stream()) => {
-                    self.read_released(&tail[2..], module)
-                }
-                (_, [name, TokenTree::Group(body), tail @ ..], _) if is(first, "mod") => {
-                    self.released.extend(released_in.map(|parent| format!("{parent}::{name}")));
+            rest = match (first, tail) {
+                (_, [name, TokenTree::Group(body), tail @ ..]) if is(first, "mod") => {
                     self.read_module(body.stream(), &format!("{module}::{name}"));
                     tail
                 }
-                (_, [TokenTree::Group(_), keyword, tail @ ..] | [keyword, tail @ ..], _)
+                (_, [TokenTree::Group(_), keyword, tail @ ..] | [keyword, tail @ ..])
                     if is(first, "pub") && is(keyword, "use") =>
                 {
                     self.read_re_exports(tail, module, children)
                 }
                 // `pub(in path)` is a visibility, not a use.
-                (_, [TokenTree::Group(_), tail @ ..], _) if is(first, "pub") => tail,
-                (TokenTree::Group(group), ..) => {
+                (_, [TokenTree::Group(_), tail @ ..]) if is(first, "pub") => tail,
+                (TokenTree::Group(group), _) => {
                     self.read_block(group.stream(), module, children);
                     tail
                 }
-                (TokenTree::Ident(_), [a, b, ..], _) if is(a, ":") && is(b, ":") => {
+                (TokenTree::Ident(_), [a, b, ..]) if is(a, ":") && is(b, ":") => {
                     for (path, _) in take_paths(&mut rest, Vec::new()) {
                         let to = resolve(&path, module, children);
                         self.references.push(Reference { from: module.to_owned(), to, re_exported_as: None });
@@ -129,12 +120,6 @@ impl Sources {
         }
         tokens
     }
-
-    fn read_released<'a>(&mut self, mut tokens: &'a [TokenTree], module: &str) -> &'a [TokenTree] {
-        let names = take_paths(&mut tokens, Vec::new());
-        self.released.extend(names.iter().map(|(_, name)| format!("{module}::{name}")));
-        tokens
-    }
 }
 
 fn is(token: &TokenTree, text: &str) -> bool {
@@ -143,10 +128,6 @@ fn is(token: &TokenTree, text: &str) -> bool {
         TokenTree::Punct(punct) => text.starts_with(punct.as_char()),
         _ => false,
     }
-}
-
-fn is_hidden(attribute: TokenStream) -> bool {
-    attribute.to_string().replace(' ', "") == "doc(hidden)"
 }
 
 /// Consumes a path or a `use` tree, and returns each path with the name that it binds.
@@ -194,13 +175,11 @@ fn paths_are_found_in_every_form_but_not_in_comments_or_strings() {
         /// [`crate::no`]
         use crate::{a::{self, B as C}, d::*};
         mod child { use super::super::E; }
-        #[doc(hidden)]
         pub use child::New as Old;
         pub(in crate::no) fn f(x: other::G) { print!("crate::no", child::h::<self::I>()) }
     "#;
     let mut sources = Sources::default();
     sources.read_module(code.parse().unwrap(), "k::m");
     let found: Vec<_> = sources.references.iter().map(|reference| &reference.to).collect();
-    assert_eq!(found, ["k::a", "k::a::B", "k::d", "k::E", "other::G", "k::m::child::h", "k::m::I"]);
-    assert_eq!(sources.released, ["k::m::Old"]);
+    assert_eq!(found, ["k::a", "k::a::B", "k::d", "k::E", "k::m::child::New", "other::G", "k::m::child::h", "k::m::I"]);
 }

@@ -2,7 +2,6 @@
 
 use crate::repository;
 use regex::Regex;
-use std::collections::HashSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use tests::support::page::Page;
@@ -38,51 +37,6 @@ fn pages_named_in_comments_and_messages_exist() {
     }
     assert!(checked > 0);
     assert!(broken.is_empty(), "broken references:\n{}", broken.join("\n"));
-}
-
-/// Released programs, charts and examples name these addresses, beside those of the reason codes.
-#[test]
-fn the_addresses_that_releases_name_still_lead_to_a_page() {
-    let addresses = "alerts.md alerts.md#zeroscaleactivatordisconnected alerts.md#zeroscaleapierrors
-        alerts.md#zeroscaleatmaxscale alerts.md#zeroscalenoactivators alerts.md#zeroscalenoleader
-        alerts.md#zeroscaleobjectsskipped alerts.md#zeroscalepodejected alerts.md#zeroscalepodsnotstarting
-        alerts.md#zeroscalereplicasilent alerts.md#zeroscalerequestsabandoned
-        alerts.md#zeroscalerequestsrejected alerts.md#zeroscaleservererrors alerts.md#zeroscalestartsfailing
-        alerts.md#zeroscaletokensrejected alerts.md#zeroscaletriggerfailing cert-manager.md
-        compatibility.md containers.md doze.md guards.md ingress.md ingress.md#static-responses
-        kubernetes-security.md#ports kubernetes.md needs.md overload.md#abandoned-requests
-        reference/activator.md reference/activator.md#memory reference/activator.md#service-meshes
-        reference/autoscaler.md reference/file-platform.md reference/protocols.md#header-trust
-        reference/queue-proxy.md reference/queue-proxy.md#an-injected-sidecar
-        reference/queue-proxy.md#readiness reference/queue-proxy.md#several-app-addresses
-        reference/queue-proxy.md#tls reference/telemetry.md#process-log reference/telemetry.md#settings
-        scaledservice.md signals.md signals.md#permissions-for-triggers signals.md#workers simulator.md
-        tasks/sizing.md timeouts.md#client-connections timeouts.md#pods-with-the-queue-proxy-program
-        timeouts.md#request-timeout timeouts.md#shutdown-of-the-activator triggers.md
-        tutorials/kubernetes.md up.md where-it-runs.md where-it-runs.md#an-api-server-that-cannot-reach-pods";
-    for address in addresses.split_whitespace() {
-        assert!(resolves(&repository().join("docs/README.md"), address), "{address}");
-    }
-}
-
-/// A stub is only for the readers of a release.
-#[test]
-fn nothing_of_ours_names_a_page_that_has_moved() {
-    let moved = crate::read("docs/moved.txt");
-    let lines = moved.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
-    let stubs = HashSet::<_>::from_iter(lines.map(|line| line.split([' ', '#']).next().unwrap()));
-    let stubs = HashSet::<_>::from_iter(stubs.iter().map(|page| repository().join("docs").join(page)));
-    let mention = Regex::new(r"(?-u)docs/[\w/-]+\.md").unwrap();
-    for file in files(repository(), &["md", "rs", "toml", "txt", "yaml", "json"]) {
-        let text = String::from_utf8_lossy(&fs::read(&file).unwrap()).into_owned();
-        let mut targets = Vec::from_iter(mention.find_iter(&text).map(|link| repository().join(link.as_str())));
-        if file.extension() == Some("md".as_ref()) {
-            let pages = Page::read(&file).links.into_iter().map(|link| link.split('#').next().unwrap().to_owned());
-            targets.extend(pages.filter_map(|page| file.with_file_name(page).canonicalize().ok()));
-        }
-        let stub = targets.iter().find(|target| stubs.contains(*target));
-        assert_eq!(stub, None, "{} names a stub", file.display());
-    }
 }
 
 #[test]

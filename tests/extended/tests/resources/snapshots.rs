@@ -1,8 +1,7 @@
 //! A burst while the platform announces pods piece by piece, half of them not
 //! ready, some taken out and put in again.
 
-use model::service::PodState;
-use model::world::Path;
+use model::service::{Path, PodState};
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;

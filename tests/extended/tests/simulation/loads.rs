@@ -6,9 +6,8 @@ use extended::simulation::loads::{COST_MAX, Clients, Load, Pair, Second, Setting
 use model::compat::Compat;
 use model::moment::Moment;
 use model::revision::{Aggregation, Bounds, Metric, RevisionId, ScaleSpec, Timeouts, WindowSpec};
-use model::service::{Order, Pod, PodState, ServiceSpec, ServiceView, Snapshot};
+use model::service::{Order, Path, Pod, PodState, ServiceSpec, ServiceView, Snapshot};
 use model::stat::{Stat, StatBatch};
-use model::world::Path;
 use policy::load::timeline::Timeline;
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};

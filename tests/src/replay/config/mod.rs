@@ -1,12 +1,11 @@
-//! `autoscaler/config`: config maps, the admission of annotations, what a
-//! revision's settings come to, and the HorizontalPodAutoscaler made of them.
+//! `autoscaler/config`: config maps, the admission of annotations, and what a
+//! revision's settings come to.
 
 mod admission;
 mod map;
 mod resolve;
 
-use super::released::hpa;
-use super::row::{Verdict, differs, part};
+use super::row::{Miss, Verdict, differs, part};
 use knative::annotations::{Reachability, RequestedScaling};
 use knative::config::{AutoscalerConfig, Data};
 use model::compat::Compat;
@@ -18,7 +17,8 @@ pub(super) fn judge(row: &Value, mode: Compat) -> Verdict {
         Some("config") => map::judge(row, mode),
         Some("annotations") => admission::judge(row, mode),
         Some("resolve") => resolve::judge(row, mode),
-        Some("hpa") => hpa::judge(row, mode),
+        // Knative's own autoscaler-hpa makes the HorizontalPodAutoscalers.
+        Some("hpa") => Err(Miss::NotJudged),
         _ => differs("malformed row: unknown kind"),
     }
 }

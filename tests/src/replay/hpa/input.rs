@@ -26,7 +26,7 @@ pub(super) fn ago(age: &Value, now: Moment) -> Verdict<Moment> {
 /// A Kubernetes quantity, in thousandths.
 pub(super) fn quantity(value: &Value) -> Verdict<i64> {
     let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-    match triggers::quantity::parse(&text) {
+    match model::quantity::parse(&text) {
         Some(units) => Ok((units * 1000.0).round() as i64),
         None => differs(format!("malformed row: {value} is no quantity")),
     }

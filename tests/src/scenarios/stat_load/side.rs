@@ -3,7 +3,7 @@
 
 use crate::support::*;
 use anyhow::{Context, Result};
-use autoscaler::scaler::task::{self, Links};
+use autoscaler::Links;
 use autoscaler::stats::grpc::intake::Intake;
 use autoscaler::stats::grpc::{self, Access, Limits};
 use autoscaler::{Autoscaler, Config, Tick};
@@ -54,7 +54,7 @@ impl Side {
                 let limits = Limits { streams, ..Limits::default() };
                 let intake = Intake::Decisions(decides.clone(), orders.clone());
                 tokio::spawn(grpc::accept(listener, intake, limits, Access::Open, stop.clone()));
-                task::run(decides, Links { snapshots: seen, orders, stats: Some(stats) }, stop).await;
+                autoscaler::run(decides, Links { snapshots: seen, orders, stats: Some(stats) }, stop).await;
                 over.cancel();
                 written.await.context("the order file")
             })

@@ -1,13 +1,14 @@
 //! Starts an activator.
 
 use crate::support::{ANY_PORT, PlatformFiles, Process, TIMEOUT, Variables, binaries, closed_address, fixtures};
+use activator::Links;
 use activator::config::{AuthServers, Config};
-use activator::serve::{self, Links};
 use activator::{Activator, Sockets};
 use http_proxy::message::trust::Trust;
 use http_proxy::server::worker::{Worker, Workers};
-use model::service::{OwnPort, Pod, PodState, ServiceSpec, ServiceView, Snapshot};
-use model::world::{Holding, Network, Path, Routes, StartFailure};
+use model::service::{
+    Holding, Network, OwnPort, Path, Pod, PodState, Routes, ServiceSpec, ServiceView, Snapshot, StartFailure,
+};
 use runtime::net::fds::Budget;
 use runtime::shutdown::Shutdown;
 use runtime::telemetry::stats::{self, StatSource};
@@ -74,10 +75,10 @@ impl TestActivator {
         let ((sink, stats), shutdown) = (stats::link(), Shutdown::new());
         let mut config = Config::new("activator", Trust::nobody(), AuthServers::Nowhere);
         change(&mut config);
-        let activator = Activator::with_config(config, sink, applied);
-        let links = Links { world, workers: Workers::only(Worker::here(&shutdown, fds)) };
+        let activator = Activator::new(config, sink, applied);
+        let links = Links { snapshots: world, workers: Workers::only(Worker::here(&shutdown, fds)) };
         let sockets = Sockets { serving: vec![listener.into()] };
-        let ended = tokio::spawn(serve::run(activator.clone(), sockets, links, shutdown.clone()));
+        let ended = tokio::spawn(activator::run(activator.clone(), sockets, links, shutdown.clone()));
         let (spec, network) = (fixtures::spec(0), Network::default());
         TestActivator {
             address,

@@ -10,7 +10,7 @@ use http_proxy::message::trust::Trust;
 use http_proxy::server::worker::Worker;
 use observe::Observer;
 use proto::stats::Stat;
-use queue_proxy::{Config, Links, Options, Sockets};
+use queue_proxy::{Config, Links, Sockets};
 use runtime::net::fds::Budget;
 use runtime::shutdown::Shutdown;
 use runtime::telemetry::stats::{self, StatSource};
@@ -36,7 +36,7 @@ pub struct TestSidecar {
 impl TestSidecar {
     /// Starts one in front of `app`, with this concurrency limit and timeouts that never fire.
     pub async fn start(app: SocketAddr, limit: u32) -> TestSidecar {
-        TestSidecar::with(app, limit, |_, _| {}).await
+        TestSidecar::with(app, limit, |_| {}).await
     }
 
     /// Starts an [`App::gated`] and a sidecar in front of it.
@@ -47,14 +47,14 @@ impl TestSidecar {
     }
 
     /// Like [`TestSidecar::start`], with changed settings.
-    pub async fn with(app: SocketAddr, limit: u32, change: impl FnOnce(&mut Config, &mut Options)) -> TestSidecar {
+    pub async fn with(app: SocketAddr, limit: u32, change: impl FnOnce(&mut Config)) -> TestSidecar {
         TestSidecar::launch(app, limit, change, |_| {}).await
     }
 
     /// Like [`TestSidecar::with`], and `add_ports` gives it more listeners than the main one.
     pub async fn with_ports(
         app: SocketAddr,
-        change: impl FnOnce(&mut Config, &mut Options),
+        change: impl FnOnce(&mut Config),
         add_ports: impl FnOnce(&mut Sockets),
     ) -> TestSidecar {
         TestSidecar::launch(app, 0, change, add_ports).await
@@ -63,15 +63,14 @@ impl TestSidecar {
     async fn launch(
         app: SocketAddr,
         limit: u32,
-        change: impl FnOnce(&mut Config, &mut Options),
+        change: impl FnOnce(&mut Config),
         add_ports: impl FnOnce(&mut Sockets),
     ) -> TestSidecar {
         let mut config = Config::new("pod-1", fixtures::id("rev"), app, Trust::loopback());
         config.limit_to(limit);
         config.timeouts = fixtures::LONG_TIMEOUTS;
         config.serve.head_timeout = NEVER;
-        let mut options = Options::default();
-        change(&mut config, &mut options);
+        change(&mut config);
         let listener = TcpListener::bind(ANY_PORT).await.expect("a free port");
         let address = listener.local_addr().expect("an address");
         let mut sockets = Sockets::serving(listener);
@@ -80,7 +79,7 @@ impl TestSidecar {
         let shutdown = Shutdown::new();
         let worker = Worker::here(&shutdown, Budget::unlimited());
         let links = Links { stats: Some(sink), observer: Observer::off(), worker };
-        let run = queue_proxy::run_with(config, options, sockets, links, shutdown.clone());
+        let run = queue_proxy::run(config, sockets, links, shutdown.clone());
         TestSidecar { address, shutdown, stats, ended: tokio::spawn(run) }
     }
 }

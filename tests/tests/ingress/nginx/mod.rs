@@ -78,12 +78,12 @@ impl Ours {
         let mut config = Config::new("activator", Trust::nobody(), AuthServers::Anywhere);
         config.ingress.trust = trust;
         config.routes = Some(Routes::new(routes.subscribe(), address.ip()));
-        let activator = Activator::with_config(config, stats::link().0, watch::Sender::default());
+        let activator = Activator::new(config, stats::link().0, watch::Sender::default());
         let shutdown = Shutdown::new();
         let world = watch::Sender::default();
         let workers = Workers::only(Worker::here(&shutdown, Budget::unlimited()));
-        let links = activator::serve::Links { world: world.subscribe(), workers };
-        let running = activator::serve::run(activator.clone(), Sockets { serving: Vec::new() }, links, shutdown);
+        let links = activator::Links { snapshots: world.subscribe(), workers };
+        let running = activator::run(activator.clone(), Sockets { serving: Vec::new() }, links, shutdown);
         tokio::spawn(async move { (running.await, world) });
         Ours { address, activator, routes, apps: apps().await }
     }

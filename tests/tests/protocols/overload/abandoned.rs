@@ -139,7 +139,7 @@ async fn an_app_that_never_responds_gets_the_next_request_after_the_timeout_or_t
     pace_clock();
     let case = async |total: Duration| {
         let mut app = SlowApp::start(false).await;
-        let sidecar = TestSidecar::with(app.address, 1, |config, _| config.timeouts.total = total).await;
+        let sidecar = TestSidecar::with(app.address, 1, |config| config.timeouts.total = total).await;
         let began = Instant::now();
         let client = send(sidecar.address, GET).await;
         app.expect("request").await;

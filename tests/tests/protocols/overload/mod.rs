@@ -33,7 +33,7 @@ struct Front {
 
 impl Front {
     async fn start(entry: Entry, app: SocketAddr, limit: u32, compat: Compat) -> Front {
-        let sidecar = TestSidecar::with(app, limit, |config, _| config.compat = compat).await;
+        let sidecar = TestSidecar::with(app, limit, |config| config.compat = compat).await;
         let own = std::net::TcpListener::bind("127.0.15.1:0").unwrap().local_addr().unwrap();
         let mut activator = TestActivator::with(limit, |config| {
             config.compat = compat;

@@ -9,8 +9,7 @@ use crate::{Autoscaler, Config};
 use jiff::tz::TimeZone;
 use model::compat::Compat;
 use model::moment::Moment;
-use model::service::Snapshot;
-use model::world::Path;
+use model::service::{Path, Snapshot};
 use policy::hpa::{Behavior, Policy, PolicyKind, Resource, ResourceTarget, Rules, Select};
 use policy::load::collect::Silence;
 use policy::signal::{
@@ -303,7 +302,7 @@ fn diagnostics_show_each_signal_now_and_in_a_stored_history() {
     assert_has(&text, &[failing, "unknown-signal 0 -> 4", "the cooldown ends in 6 s"]);
     assert!(!text.contains("what if") && !text.contains('\x1b'), "{text}");
     let working = "jobs (redis) active, 20 / target 5 per pod = 4 pods";
-    assert_has(&rig.autoscaler.status()[0].decisions[1].why, &[working, "signal 0 -> 4"]);
+    assert_has(&rig.autoscaler.report("")[0].status.decisions[1].why, &[working, "signal 0 -> 4"]);
     let status = serde_json::to_value(rig.autoscaler.report("")).unwrap();
     assert_eq!(status[0]["signals"]["sources"][0]["state"], "failing");
     let series = r#"signal_failing{revision="default/shop-00001",signal="jobs",type="redis"} 1"#;

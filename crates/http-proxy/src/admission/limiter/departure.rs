@@ -26,7 +26,7 @@ impl WaitingClient {
         }
     }
 
-    pub fn left(&mut self) {
+    pub(crate) fn left(&mut self) {
         if let Some((limiter, slot)) = self.slot.take() {
             limiter.update(|admission, _| admission.note_departure(slot, self.arrived, self.granted, clock::now()));
         }

@@ -17,9 +17,6 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 use tokio::sync::Notify;
 
-#[doc(hidden)]
-pub use Acquisition as Asked;
-
 /// Called when a removed pod's last request has ended.
 pub type LetGo = Box<dyn Fn(PodKey) + Send + Sync>;
 
@@ -139,14 +136,8 @@ impl Limiter {
         look(&self.shared.state.lock().admission)
     }
 
-    /// Waits until a slot is free, and returns the number of free slots without taking one.
-    pub async fn some_free(&self) -> u64 {
-        self.await_offer(None).await
-    }
-
     /// Like [`Limiter::some_free`], but also returns 1 once it is the turn of a request that has been waiting at an
     /// activator `since` then. See [`Admission::is_turn_of`].
-    #[doc(hidden)]
     pub async fn await_offer(&self, since: Option<Moment>) -> u64 {
         let _watcher = Watcher::of(&self.shared.watchers);
         let has_turn = |since: Moment| {
@@ -177,7 +168,6 @@ impl Limiter {
     }
 
     /// [`Limiter::ask_at`] with fairness among clients. `client` is called only if no slot is free.
-    #[doc(hidden)]
     #[inline]
     pub fn ask_for(&self, at: Moment, client: impl FnOnce() -> IpAddr) -> Acquisition {
         let draw = fastrand::u64(..);
@@ -194,33 +184,28 @@ impl Limiter {
     }
 
     /// See [`Admission::ask_pinned_for`]. `client` is called under the lock.
-    #[doc(hidden)]
     pub fn ask_pinned(&self, pod: PodKey, at: Moment, client: impl FnOnce() -> Option<IpAddr>) -> Option<Acquisition> {
         let verdict = self.update(|admission, woken| admission.ask_pinned_for(client, pod, at, woken))?;
         Some(self.acquisition(verdict))
     }
 
     /// See [`Admission::ask_first`].
-    #[doc(hidden)]
     pub fn ask_first(&self, at: Moment) -> Acquisition {
         let verdict = self.shared.state.lock().admission.ask_first(at);
         self.acquisition(verdict)
     }
 
     /// See [`Admission::begin_polling`].
-    #[doc(hidden)]
     pub fn begin_polling(&self) -> Vec<PodKey> {
         self.shared.state.lock().admission.begin_polling()
     }
 
     /// See [`Admission::continue_polling`].
-    #[doc(hidden)]
     pub fn continue_polling(&self, pod: PodKey) -> Option<Duration> {
         self.shared.state.lock().admission.continue_polling(pod, clock::now())
     }
 
     /// See [`Admission::pin_to_new_pod`].
-    #[doc(hidden)]
     pub fn pin_to_new_pod(&self, capacity: Option<u32>, at: Moment) -> Permit {
         let slot = self.shared.state.lock().admission.pin_to_new_pod(capacity, at);
         self.permit(slot)
@@ -265,7 +250,6 @@ impl Limiter {
 
 /// Why a pod gave a request back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub enum RequeueCause {
     /// The pod is gone, or did not accept the connection in time. The limiter holds nothing against it.
     Gone,
@@ -303,25 +287,21 @@ impl Permit {
         self.pod
     }
 
-    #[doc(hidden)]
     pub fn is_pinned(&self) -> bool {
         self.slot.is_some_and(|slot| slot.is_pinned())
     }
 
     /// Returns whether the request could get a slot at another pod now.
-    #[doc(hidden)]
     pub fn has_alternative(&self) -> bool {
         !self.is_pinned() && self.limiter.read(|admission| admission.has_free_pod_besides(self.pod))
     }
 
     /// Moves the slot into a new permit.
-    #[doc(hidden)]
     pub fn take(&mut self) -> Permit {
         Permit { limiter: self.limiter.clone(), slot: self.slot.take(), pod: self.pod }
     }
 
     /// See [`Admission::note_success`].
-    #[doc(hidden)]
     #[inline]
     pub fn note_success(&self) {
         if self.limiter.shared.has_errors.load(Ordering::Relaxed) {
@@ -330,13 +310,11 @@ impl Permit {
     }
 
     /// See [`Admission::note_refusal`].
-    #[doc(hidden)]
     pub fn note_refusal(&self) {
         self.limiter.note_response(|admission, woken| admission.note_refusal(self.pod, woken));
     }
 
     /// See [`Admission::note_error`]. Any [`Limiter::update`] advances the time.
-    #[doc(hidden)]
     pub fn note_error(&self) -> Option<Duration> {
         self.limiter.note_response(|admission, _| admission.note_error(self.pod, clock::now()))
     }
@@ -352,7 +330,6 @@ impl Permit {
     }
 
     /// Requeues the request at its old position after a handback. It stays pinned only to a pod that is merely full.
-    #[doc(hidden)]
     pub fn requeue(mut self, why: RequeueCause) -> Waiting {
         let limiter = self.limiter.clone();
         let ticket = self.slot.take().map(|slot| {
@@ -392,13 +369,11 @@ pub struct Waiting {
 }
 
 impl Waiting {
-    #[doc(hidden)]
     pub fn is_pinned(&self) -> bool {
         self.ticket.is_some_and(|ticket| self.limiter.read(|admission| admission.is_pinned(ticket)))
     }
 
     /// See [`Admission::identify`].
-    #[doc(hidden)]
     pub fn identify(&self, client: IpAddr) {
         if let Some(ticket) = self.ticket {
             self.limiter.shared.state.lock().admission.identify(ticket, client);
@@ -545,12 +520,12 @@ mod tests {
     #[tokio::test]
     async fn a_watcher_is_notified_of_a_free_slot_and_takes_none() {
         let (limiter, _) = one_slot();
-        assert_eq!(limiter.some_free().await, 1);
+        assert_eq!(limiter.await_offer(None).await, 1);
         let held = go(limiter.ask());
         let queued = wait(limiter.ask());
         let watching = tokio::spawn({
             let limiter = limiter.clone();
-            async move { limiter.some_free().await }
+            async move { limiter.await_offer(None).await }
         });
         tokio::task::yield_now().await;
         drop(held);

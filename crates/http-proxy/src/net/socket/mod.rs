@@ -22,7 +22,7 @@ pub enum Socket {
 
 impl Socket {
     #[inline]
-    pub fn tcp(&self) -> &TcpStream {
+    pub(crate) fn tcp(&self) -> &TcpStream {
         match self {
             Socket::Plain(socket) => socket,
             Socket::Tls(stream) => stream.get_ref().0,

@@ -33,13 +33,13 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
 /// Most concurrent handshakes.
-pub const HANDSHAKES_MAX: usize = 256;
+pub(crate) const HANDSHAKES_MAX: usize = 256;
 /// The same on a public port, where round trips are long and clients come in bursts.
 const PUBLIC_HANDSHAKES_MAX: usize = 8192;
 /// How long a handshake may take.
-pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Knative's handshake timeout, which is its header read timeout.
-pub const HANDSHAKE_TIMEOUT_STRICT: Duration = Duration::from_secs(60);
+pub(crate) const HANDSHAKE_TIMEOUT_STRICT: Duration = Duration::from_secs(60);
 /// The shortest interval between checks of the files.
 pub const CHECK_EVERY: Duration = Duration::from_secs(1);
 /// Knative's reload interval.
@@ -181,16 +181,11 @@ impl Acceptor {
     }
 
     /// Performs the handshake, with its timeout on `wheel`. An error closes the connection, after an alert if one
-    /// applies.
+    /// applies. `poll_deadline` is a second timeout, which is polled again after it has expired.
     ///
     /// # Errors
     /// If the client speaks no allowed TLS version or is too slow, or too many handshakes are in progress.
-    pub async fn accept(&self, stream: TcpStream, wheel: &Wheel) -> io::Result<TlsStream<TcpStream>> {
-        self.accept_before(stream, wheel, |_| Poll::Pending).await
-    }
-
-    /// [`Acceptor::accept`] with a second timeout, which is polled again after it has expired.
-    pub(crate) async fn accept_before(
+    pub(crate) async fn accept(
         &self,
         stream: TcpStream,
         wheel: &Wheel,
@@ -246,11 +241,6 @@ impl Acceptor {
             Poll::Ready(Err(too_slow()))
         })
         .await
-    }
-
-    /// The number of handshakes in progress.
-    pub fn under_way(&self) -> usize {
-        self.shared.under_way.load(Ordering::Relaxed)
     }
 }
 

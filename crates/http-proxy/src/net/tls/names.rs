@@ -43,18 +43,18 @@ const CURVES_ELSEWHERE: [&str; 3] = ["P-521", "CurveP521", "X25519MLKEM768"];
 
 /// The result of resolving a list of names.
 #[derive(Clone, Debug)]
-pub struct Chosen<T> {
+pub(crate) struct Chosen<T> {
     /// The supported entries.
-    pub found: Vec<T>,
+    pub(crate) found: Vec<T>,
     /// Valid names that this build does not support.
-    pub missing: Vec<String>,
+    pub(crate) missing: Vec<String>,
 }
 
 /// Suites for the versions from `min` to `max`; an empty list means all.
 ///
 /// # Errors
 /// If a name is unknown, or no supported one remains.
-pub fn suites(names: &[String], min: Version, max: Version) -> Result<Chosen<SupportedCipherSuite>, String> {
+pub(crate) fn suites(names: &[String], min: Version, max: Version) -> Result<Chosen<SupportedCipherSuite>, String> {
     let mut chosen = Chosen { found: Vec::new(), missing: Vec::new() };
     let own = |suite: &&SupportedCipherSuite| suite.tls13().is_none();
     for name in names {
@@ -82,7 +82,7 @@ pub fn suites(names: &[String], min: Version, max: Version) -> Result<Chosen<Sup
 ///
 /// # Errors
 /// If a name is unknown, or no supported one remains.
-pub fn curves(names: &[String]) -> Result<Chosen<&'static dyn SupportedKxGroup>, String> {
+pub(crate) fn curves(names: &[String]) -> Result<Chosen<&'static dyn SupportedKxGroup>, String> {
     let mut chosen: Chosen<&'static dyn SupportedKxGroup> = Chosen { found: Vec::new(), missing: Vec::new() };
     for name in names {
         match CURVES.iter().find(|(known, _)| known == name) {

@@ -93,7 +93,7 @@ async fn shake(acceptor: &Acceptor, wants: &Wants<'_>) -> io::Result<(Option<Pro
     };
     let wheel = wheel();
     let served = async {
-        let mut stream = acceptor.accept(ours, &wheel).await?;
+        let mut stream = acceptor.accept(ours, &wheel, |_| std::task::Poll::Pending).await?;
         let mut said = [0; 2];
         stream.read_exact(&mut said).await?;
         stream.write_all(b"ho").await?;
@@ -245,18 +245,20 @@ async fn a_silent_client_is_cut_off_and_gives_its_place_back() {
         let acceptor = acceptor.clone();
         let our_end = ours.remove(0);
         let wheel = wheel.clone();
-        tokio::spawn(async move { acceptor.accept(our_end, &wheel).await.map(drop).unwrap_err().kind() })
+        tokio::spawn(async move {
+            acceptor.accept(our_end, &wheel, |_| std::task::Poll::Pending).await.map(drop).unwrap_err().kind()
+        })
     };
     let first = accept(&acceptor);
     let second = accept(&acceptor);
-    while acceptor.under_way() < 2 {
+    while acceptor.shared.under_way.load(Ordering::Relaxed) < 2 {
         tokio::task::yield_now().await;
     }
     assert_eq!(accept(&acceptor).await.unwrap(), ErrorKind::ResourceBusy);
     assert_eq!(silent[2].read(&mut [0; 8]).await.unwrap_or(0), 0, "closed at once");
     assert_eq!((first.await.unwrap(), second.await.unwrap()), (ErrorKind::TimedOut, ErrorKind::TimedOut));
     assert_eq!(silent[0].read(&mut [0; 8]).await.unwrap_or(0), 0);
-    assert_eq!(acceptor.under_way(), 0);
+    assert_eq!(acceptor.shared.under_way.load(Ordering::Relaxed), 0);
     assert!(shake(&acceptor, &Wants::of(&made.der)).await.is_ok());
 }
 
@@ -275,7 +277,7 @@ async fn only_plain_http_to_the_tls_port_gets_an_http_response() {
         ("quit\r\n", false),
     ] {
         let (mut client, ours) = pair().await;
-        let accepted = acceptor.accept(ours, &wheel);
+        let accepted = acceptor.accept(ours, &wheel, |_| std::task::Poll::Pending);
         let asked = async {
             client.write_all(said.as_bytes()).await.unwrap();
             let mut answer = Vec::new();

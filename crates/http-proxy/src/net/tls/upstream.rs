@@ -59,7 +59,6 @@ pub struct UpstreamTls {
 impl UpstreamTls {
     /// Returns TLS as ingress-nginx speaks it to a backend: version 1.2 or 1.3, with neither SNI nor verification.
     /// Its connections belong in [`Pool::for_unverified_tls`](crate::client::Pool::for_unverified_tls).
-    #[doc(hidden)]
     pub fn unverified(is_http2: bool) -> UpstreamTls {
         const UNUSED_NAME: &str = "unverified.invalid";
         let config = InMemory { skip_verification: true, ..InMemory::default() }.config();

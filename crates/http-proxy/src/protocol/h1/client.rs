@@ -54,7 +54,7 @@ pub struct Call<B> {
     method: Method,
     interims: u8,
     /// The largest head of a response, in bytes.
-    pub head_bytes_max: usize,
+    pub(crate) head_bytes_max: usize,
 }
 
 impl<B> Call<B> {
@@ -122,15 +122,13 @@ where
 
     /// Queues a request. The connection must have been found not to be stale. `hold` applies to a request with
     /// `Expect: 100-continue`.
-    #[doc(hidden)]
     #[inline(always)]
-    pub fn begin(&mut self, head: &RequestHead, body: Unsent<B>, hold: Hold) -> Call<B> {
+    pub(crate) fn begin(&mut self, head: &RequestHead, body: Unsent<B>, hold: Hold) -> Call<B> {
         let start = self.0.start(head, body, hold).map_err(|error| Box::new(broken(error, Break::RequestBody)));
         Call { start: start.map(Some), ..Call::sent(head.method.clone()) }
     }
 
     /// [`Connection::begin`] on a connection that may be stale.
-    #[doc(hidden)]
     pub fn begin_if_open(&mut self, head: &RequestHead, body: Unsent<B>, hold: Hold) -> Call<B> {
         // On a new TLS connection, waiting input is a session ticket.
         if !self.0.socket.is_plaintext() || !self.is_stale() {
@@ -142,7 +140,6 @@ where
     }
 
     /// Sends the request, and waits for the head of the final response. `on_interim` gets the others, in order.
-    #[doc(hidden)]
     pub fn poll_response(
         &mut self,
         call: &mut Call<B>,
@@ -162,7 +159,6 @@ where
     }
 
     /// The response, whose body owns the connection and keeps sending the rest of the request body.
-    #[doc(hidden)]
     #[inline]
     pub fn into_reply(mut self, Responded { head, decoder, keep_alive, upgrade }: Responded) -> Reply<Received<B>> {
         if !matches!(self.0.hold, Hold::No) {
@@ -174,14 +170,8 @@ where
     }
 
     /// After a failed call: how long the body must still wait, for a retry.
-    #[doc(hidden)]
     pub fn take_hold(&mut self) -> Hold {
         std::mem::take(&mut self.0.hold)
-    }
-
-    /// Puts bytes back in front of the input.
-    pub(crate) fn unread(&mut self, bytes: &[u8]) {
-        self.0.inbox.bytes = [bytes, &self.0.inbox.bytes].concat()[..].into();
     }
 
     /// After a close without a response: true on proof that the upstream did not read the request. Under TLS the

@@ -56,7 +56,6 @@ impl Incoming {
     }
 
     /// Takes a body of at most `bytes_max` that has arrived with its head.
-    #[doc(hidden)]
     pub fn take_arrived(&mut self, bytes_max: usize) -> Option<Bytes> {
         /// A shorter body is copied, so that it does not keep its read buffer.
         const SHARED_BYTES_MIN: usize = 4 << 10;

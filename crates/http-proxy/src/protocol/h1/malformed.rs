@@ -25,7 +25,7 @@ pub enum Malformed {
 }
 
 impl Malformed {
-    pub fn status(self) -> StatusCode {
+    pub(crate) fn status(self) -> StatusCode {
         match self {
             Malformed::Request(_) => StatusCode::BAD_REQUEST,
             Malformed::Body(_) => StatusCode::BAD_GATEWAY,
@@ -37,7 +37,7 @@ impl Malformed {
         }
     }
 
-    pub fn text(self) -> String {
+    pub(crate) fn text(self) -> String {
         match self {
             Malformed::Request("") => "400 Bad Request".to_owned(),
             Malformed::Request(what) => format!("400 Bad Request: {what}"),

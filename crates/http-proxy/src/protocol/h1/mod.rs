@@ -25,7 +25,6 @@ mod error;
 mod exchange;
 mod feed;
 mod fields;
-#[doc(hidden)]
 pub mod fuzzing;
 mod inbox;
 mod incoming;
@@ -60,9 +59,7 @@ pub use parked::Parked;
 pub use presence::{DisconnectHint, Guess};
 pub use received::Received;
 pub use reply::Responded;
-pub use server::{ConnectionOptions, End, Handler, Settings, resume_connection, serve_connection};
+pub(crate) use server::resume_connection;
+pub use server::{ConnectionOptions, End, Handler, Settings, serve_connection};
 pub use splice::Spliced;
-pub use upgrade::{NotUpgraded, OnUpgrade, Upgraded};
-
-#[doc(hidden)]
-pub use presence::DisconnectHint as Doubt;
+pub use upgrade::{OnUpgrade, Upgraded};

@@ -8,7 +8,7 @@ use std::task::{Context, Poll};
 
 /// A connection, and the request that its handler holds.
 pub struct Parked<T> {
-    pub request: T,
+    pub(crate) request: T,
     pub(super) link: Open,
     pub(super) traits: RequestTraits,
     pub(super) recheck: Recheck,
@@ -16,7 +16,7 @@ pub struct Parked<T> {
 
 impl<T> Parked<T> {
     /// Ready once the client is gone. The arguments are those of [`ConnectionOptions`](super::ConnectionOptions).
-    pub fn poll_gone(
+    pub(crate) fn poll_gone(
         &mut self,
         wheel: &Wheel,
         gone: &impl Fn(DisconnectHint) -> Guess,

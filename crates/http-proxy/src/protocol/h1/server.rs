@@ -51,7 +51,6 @@ impl Default for Settings {
 }
 
 /// What the server needs from the connection's owner.
-#[doc(hidden)]
 pub struct ConnectionOptions<'c, G> {
     pub settings: &'c Settings,
     /// Timers of the worker that it runs on.
@@ -132,7 +131,7 @@ where
 }
 
 /// Sends the response that `resume` makes of a queued request, then continues like [`serve_connection`].
-pub fn resume_connection<H, R, G, D>(
+pub(crate) fn resume_connection<H, R, G, D>(
     Parked { request, link, traits, .. }: Parked<H::Held>,
     resume: impl FnOnce(H::Held) -> R,
     conditions: ConnectionOptions<'_, G>,

@@ -106,7 +106,10 @@ async fn ours() -> (TcpStream, oneshot::Sender<()>, JoinHandle<()>) {
             let response = async move {
                 let head = http::request::Parts::from(&head);
                 assert_eq!(head.version, Version::HTTP_2);
-                let mut response = Response::new(Body::incoming(crate::body::incoming::Incoming::Http2(body)));
+                let incoming = crate::body::incoming::Incoming::Http2(body);
+                let (body, _) =
+                    crate::body::upload::Upload::watch(incoming, &Default::default(), &Downstream::anybody());
+                let mut response = Response::new(body);
                 *response.headers_mut() = head.headers;
                 let path = HeaderValue::from_str(&head.uri.to_string()).unwrap();
                 response.headers_mut().insert("x-path", path);

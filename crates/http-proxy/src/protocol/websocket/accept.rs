@@ -42,7 +42,7 @@ pub fn accept<B>(request: &Request<B>) -> Result<Response<()>, StatusCode> {
 }
 
 /// The `Sec-WebSocket-Accept` value for a client's key.
-pub fn accept_of(key: &str) -> String {
+pub(crate) fn accept_of(key: &str) -> String {
     const GUID: &str = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
     STANDARD.encode(digest(&SHA1_FOR_LEGACY_USE_ONLY, format!("{key}{GUID}").as_bytes()))
 }

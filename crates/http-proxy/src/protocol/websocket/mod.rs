@@ -11,16 +11,16 @@ pub mod client;
 /// A close frame of a server with code 1001, "going away".
 pub const GOING_AWAY: [u8; 4] = [FIN | OPCODE_CLOSE, 2, 0x03, 0xe9];
 
-pub const FIN: u8 = 0x80;
-pub const MASKED: u8 = 0x80;
-pub const OPCODE: u8 = 0x0f;
-pub const OPCODE_CLOSE: u8 = 0x8;
+pub(crate) const FIN: u8 = 0x80;
+pub(crate) const MASKED: u8 = 0x80;
+pub(crate) const OPCODE: u8 = 0x0f;
+pub(crate) const OPCODE_CLOSE: u8 = 0x8;
 /// Set in the opcodes of close, ping and pong.
-pub const CONTROL: u8 = 0x8;
+pub(crate) const CONTROL: u8 = 0x8;
 /// Length markers: the real length follows in two or eight bytes.
-pub const LENGTH_IN_2: u8 = 126;
-pub const LENGTH_IN_8: u8 = 127;
-pub const MASK_BYTES: u64 = 4;
+pub(crate) const LENGTH_IN_2: u8 = 126;
+pub(crate) const LENGTH_IN_8: u8 = 127;
+pub(crate) const MASK_BYTES: u64 = 4;
 
 /// Follows one direction of a websocket from its first byte on.
 ///
@@ -35,7 +35,7 @@ pub struct Frames {
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-pub enum Position {
+pub(crate) enum Position {
     /// Between two frames.
     #[default]
     Boundary,
@@ -63,11 +63,6 @@ impl Frames {
     /// True when a close frame has passed, or begun to: nothing may follow it.
     pub fn is_closing(&self) -> bool {
         self.closing
-    }
-
-    /// True after invalid framing, when no frame of ours can be inserted any more.
-    pub fn is_lost(&self) -> bool {
-        matches!(self.position, Position::Lost)
     }
 
     /// Tracks forwarded bytes.
@@ -147,12 +142,12 @@ impl Frames {
 }
 
 /// The state after a complete header.
-pub fn payload(masked: bool, length: u64) -> Position {
+pub(crate) fn payload(masked: bool, length: u64) -> Position {
     // The highest bit of a long length must not be set.
     if length >> 63 != 0 { Position::Lost } else { rest_of(length + if masked { MASK_BYTES } else { 0 }) }
 }
 
-pub fn rest_of(left: u64) -> Position {
+pub(crate) fn rest_of(left: u64) -> Position {
     if left == 0 { Position::Boundary } else { Position::Rest(left) }
 }
 
@@ -248,7 +243,7 @@ mod tests {
                 frames.pass(piece);
                 at += piece.len();
                 assert_eq!(frames.at_boundary(), ends.contains(&at), "seed {seed}, byte {at}");
-                assert!(!frames.is_closing() && !frames.is_lost(), "seed {seed}");
+                assert!(!frames.is_closing() && !matches!(frames.position, Position::Lost), "seed {seed}");
             }
         }
     }
@@ -313,7 +308,7 @@ mod tests {
     fn a_length_that_no_frame_has_is_not_followed() {
         let mut frames = Frames::new();
         frames.pass(&[0x82, LENGTH_IN_8, 0x80, 0, 0, 0, 0, 0, 0, 0, 0x81, 0]);
-        assert!(frames.is_lost() && !frames.at_boundary());
+        assert!(matches!(frames.position, Position::Lost) && !frames.at_boundary());
         assert_eq!(pass_to_boundary(&mut frames, &[0x81, 0]), None);
     }
 

@@ -2,7 +2,6 @@
 
 mod accept;
 mod connection;
-#[doc(hidden)]
 pub mod dismissal;
 mod idle;
 pub mod port;
@@ -31,7 +30,7 @@ pub struct Settings {
     /// Largest head, in bytes; beyond: 431.
     pub head_bytes_max: usize,
     /// Most concurrent streams per HTTP/2 connection.
-    pub h2_streams_max: u32,
+    pub(crate) h2_streams_max: u32,
     /// See [`h1::Settings::reuse_after_early_answer`].
     pub reuse_after_early_answer: bool,
 }

@@ -46,13 +46,11 @@ impl Port {
     }
 
     /// Follows `rules`, and lingers for at least [`LINGER`].
-    #[doc(hidden)]
     pub fn with_drain_rules(self, rules: DrainRules) -> Port {
         Port { linger: self.linger.max(LINGER), drain_rules: Some(rules), ..self }
     }
 
     /// Closes the open connections at each value that is sent, except those of activators.
-    #[doc(hidden)]
     pub fn with_dismissals(self, dismissals: watch::Receiver<Dismissal>) -> Port {
         Port { dismissals: Some(dismissals), ..self }
     }

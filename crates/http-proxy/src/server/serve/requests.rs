@@ -92,7 +92,7 @@ impl<S> Requests<'_, S> {
         if self.port.idle_timeout.is_some() && !socket::await_input(&stream, poll_fn(&mut poll_deadline)).await {
             return Err(io::ErrorKind::TimedOut.into());
         }
-        let stream = acceptor.accept_before(stream, self.downstream.worker.wheel(), poll_deadline).await?;
+        let stream = acceptor.accept(stream, self.downstream.worker.wheel(), poll_deadline).await?;
         if let Some(name) = stream.get_ref().1.server_name() {
             self.downstream.server_name.get_or_init(|| name.into());
         }

@@ -46,7 +46,7 @@ pub(super) async fn run(context: Arc<Context>) {
         ordered_to_doze.extend(changes.take());
         ordered_to_doze.retain(|service| has_order_to_doze(&context, service));
         // The chart value that turns deletion costs off also takes away the right to patch pods.
-        let may_patch_pods = !context.setup.options.omits_deletion_cost;
+        let may_patch_pods = !context.config.omits_deletion_cost;
         if context.is_leading() && may_patch_pods {
             tasks = next_tasks(&context, &ordered_to_doze, tasks);
         } else {
@@ -131,7 +131,7 @@ fn goal(context: &Context, pod: &PodInfo, room: Room) -> Option<Goal> {
 /// Returns the most bytes of memory requests that the node's pods may give back.
 fn node_cap(context: &Context, node: &str, swap: u64) -> u64 {
     let allocatable = context.caches.nodes.get(&Name::new("", node)).map_or(0, |node| node.allocatable_memory);
-    plan::cap(allocatable, context.setup.options.doze.node_percentage.unwrap_or(NODE_PERCENTAGE), swap)
+    plan::cap(allocatable, context.config.doze.node_percentage.unwrap_or(NODE_PERCENTAGE), swap)
 }
 
 /// Returns for each dozing pod whether it fits under its node's cap.

@@ -125,7 +125,7 @@ impl Steps<'_> {
     }
 
     async fn write_on(&self, fresh: &Pod, record: Option<&Record>) -> kube::Result<()> {
-        let annotations = annotations::patch(&fresh.metadata, record, self.context.setup.options.doze.do_not_disrupt);
+        let annotations = annotations::patch(&fresh.metadata, record, self.context.config.doze.do_not_disrupt);
         let patch = json!({"metadata": {"resourceVersion": fresh.resource_version(), "annotations": annotations}});
         self.context.patch::<Pod>(&self.pod.name, patch).await
     }
@@ -141,7 +141,7 @@ impl Steps<'_> {
 
     /// Fetches the pod's report from the agent on its node. No agent is asked about another node's pods.
     async fn report(&self) -> Option<Report> {
-        let namespace = self.context.setup.options.doze.agent_namespace.as_ref()?;
+        let namespace = self.context.config.doze.agent_namespace.as_ref()?;
         let neighbours = self.context.cluster.pods.find(Key::node(self.pod.node.as_ref()?));
         let is_agent = |pod: &PodInfo| *pod.name.namespace == **namespace && pod.service_account == DOZE_AGENT;
         let agent = neighbours.iter().find(|pod| is_agent(pod) && !pod.terminating && !pod.finished)?;
@@ -157,7 +157,7 @@ impl Steps<'_> {
     /// Waits for the report of the reclaim that `record` asks for, for as long as the agent responds. The error is a
     /// message for users.
     async fn await_reclaim(&self, record: &Record) -> Result<Report, &'static str> {
-        if self.context.setup.options.doze.agent_namespace.is_none() {
+        if self.context.config.doze.agent_namespace.is_none() {
             return Err("the chart value doze.agent.enabled is not set");
         }
         let mut heard = Instant::now();

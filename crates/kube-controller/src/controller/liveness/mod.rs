@@ -6,7 +6,6 @@
 
 mod verdict;
 
-use super::policy_copies;
 use super::probes;
 use futures::future::join_all;
 use k8s_openapi::jiff::Timestamp;
@@ -113,7 +112,7 @@ async fn apply_verdict(context: &Context, replicas: &[Replica], own_pod: Option<
     }
     for Replica { pod, .. } in replicas {
         let awaits_first_admission = pod.has_gate && pod.in_service.is_none();
-        if awaits_first_admission && may_admit(context, replicas) {
+        if awaits_first_admission {
             changes.push((pod.clone(), Change::Admit));
         }
     }
@@ -122,13 +121,6 @@ async fn apply_verdict(context: &Context, replicas: &[Replica], own_pod: Option<
         changes.push((pod, Change::Admit));
     }
     join_all(changes.iter().map(|(pod, change)| set_in_service(context, pod, *change))).await;
-}
-
-/// Whether new activators may be admitted. The activators of an earlier release have no readiness gate. They keep
-/// serving until the NetworkPolicies exist that open the new ones' ports.
-fn may_admit(context: &Context, replicas: &[Replica]) -> bool {
-    let has_old_activator = replicas.iter().any(|replica| replica.is_activator && !replica.pod.has_gate);
-    !has_old_activator || policy_copies::are_complete(context)
 }
 
 /// Brings the heartbeats up to date, and returns what they say of each pod.

@@ -66,7 +66,7 @@ use kube_watch::cluster::scaled::Scaled;
 use kube_watch::startup::Startup;
 use kube_watch::view;
 use model::service::Order;
-use model::world::Path::{self, Activator, Direct};
+use model::service::Path::{self, Activator, Direct};
 use serde_json::{Value, from_value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -3,7 +3,7 @@
 use super::simulation::{Simulation, deployment, scaled_service, service};
 use super::*;
 use kube_watch::holds;
-use model::world::StartFailureKind;
+use model::service::StartFailureKind;
 
 fn waiting(model: &mut Model) {
     model.object["spec"]["needs"] = json!([{"name": "db", "ready": true}]);

@@ -10,7 +10,8 @@ use kube_api::cache::{Cache, Key};
 use kube_api::client::Clients;
 use kube_api::hash::hash;
 use kube_api::names::{ADOPTED_LABEL, FINALIZER};
-use kube_state::context::{Context, Setup};
+use kube_state::config::Config;
+use kube_state::context::Context;
 use kube_state::resolution::Scale;
 use kube_state::{bind, read};
 use kube_watch::cluster::Cluster;
@@ -107,10 +108,10 @@ impl Simulation {
         cluster.activators.send_replace(activators(&[(1, json!({}))]));
         let signals = Arc::new(Sources::new(cluster.clone(), Arc::new(NoSignals)));
         let compat = model::compat::Compat::Better;
-        let setup = Setup { options: Default::default(), compat, injector_hash: String::new() };
-        let context = Arc::new(Context::new(cluster, setup, signals, "test".into()));
+        let config = Config { compat, ..Config::default() };
+        let context = Arc::new(Context::new(cluster, config, signals, "test".into()));
         let mut simulation = Simulation {
-            webhook: Webhook { context, injector: Default::default() },
+            webhook: Webhook { context },
             deployment,
             service: Value::Null,
             objects: BTreeMap::new(),

@@ -22,7 +22,6 @@ use kube::core::admission::{AdmissionRequest, AdmissionResponse, AdmissionReview
 use kube_api::cache::Entry;
 use kube_api::client::decode::without_managed_fields;
 use kube_api::client::errors::without_values;
-use kube_api::inject::Injector;
 use kube_api::name::Name;
 use kube_api::names::SELECTOR_ANNOTATION;
 use kube_state::context::Context;
@@ -46,7 +45,6 @@ const LIMITS: Limits = Limits { connections: 1024, per_peer: 64, lifetime: Durat
 
 pub(super) struct Webhook {
     pub(super) context: Arc<Context>,
-    pub(super) injector: Injector,
 }
 
 pub(super) struct Mutation {

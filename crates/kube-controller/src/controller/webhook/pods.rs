@@ -4,7 +4,7 @@ use super::{Mutation, Webhook, decode};
 use kube_api::cache::{Entry, Key};
 use kube_api::inject::{Injection, Secrets, resources};
 use kube_api::name::Name;
-use kube_api::names::{ACTIVATOR, INJECTED_ANNOTATION};
+use kube_api::names::INJECTED_ANNOTATION;
 use kube_api::resource::Labels;
 use kube_api::resource::status::ScaledPort;
 use kube_state::context::Context;
@@ -53,19 +53,14 @@ impl Webhook {
                 let ranges = context.caches.limit_ranges.find(namespace);
                 let quotas = context.caches.quotas.find(namespace);
                 resources::fit(
-                    &self.injector.resources,
+                    &context.config.injector.resources,
                     (&pod["spec"], pods_to_come(context, scaled)),
                     &ranges,
                     &quotas,
                 )?
             }
         };
-        let mut secrets = Secrets::random()?;
-        // Activators of earlier releases, which lack the readiness gate, would not send the peer secret.
-        let has_older_activator = context.cluster.replicas(ACTIVATOR).iter().any(|activator| !activator.has_gate);
-        if has_older_activator {
-            secrets.peer = None;
-        }
+        let secrets = Secrets::random()?;
         let services = services_leading_to(context, scaled, pod);
         let service_ports = services.iter().flat_map(|service| service.ports());
         let workload = context.caches.workload(&scaled.name, &scaled.spec.scale_target_ref);
@@ -79,16 +74,16 @@ impl Webhook {
             is_awaited: one_copy::is_awaited(scaled, workload.as_deref()),
         };
 
-        let mut injected = self.injector.inject(pod, &injection)?;
+        let mut injected = context.config.injector.inject(pod, &injection)?;
         // Only now is the sidecar's port known, because it avoids those of the app.
         let as_injected = PodInfo::new(scaled.name.clone(), decode(&injected)?, None);
         if let Some(closed) = network::blocked_sidecar(context, scaled, as_injected, &port.target_port) {
             return Err(format!("at the pod's creation, {}", closed.cause));
         }
-        if let Some(changes) = &context.setup.options.security_context {
+        if let Some(changes) = &context.config.security_context {
             json_patch::merge(&mut injected["spec"]["containers"][0]["securityContext"], changes);
         }
-        for name in &context.setup.options.pull_secrets {
+        for name in &context.config.pull_secrets {
             let secret = json!({"name": name});
             let is_listed = pod["spec"]["imagePullSecrets"].as_array().is_some_and(|listed| listed.contains(&secret));
             if !is_listed {

@@ -11,7 +11,7 @@ use kube_api::names;
 use kube_api::watch::Watch;
 use kube_ingress::gateway::api::Object;
 use model::revision::{NO_LIMIT, Timeouts};
-use model::world::PodName;
+use model::service::PodName;
 use parking_lot::Mutex;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet, HashMap};

@@ -12,7 +12,7 @@ pub struct Network {
     /// How pods are reached.
     pub mesh: MeshConfig,
     /// `system-internal-tls`.
-    pub internal_tls: bool,
+    pub(crate) internal_tls: bool,
 }
 
 impl Network {

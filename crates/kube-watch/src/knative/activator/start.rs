@@ -12,7 +12,7 @@ use tokio::task::JoinSet;
 
 /// What the platform gives its activator.
 pub struct Platform {
-    pub world: watch::Receiver<Arc<Snapshot>>,
+    pub snapshots: watch::Receiver<Arc<Snapshot>>,
     /// The KIngresses.
     pub routes: watch::Receiver<Arc<RouteConfig>>,
     /// For `system-internal-tls`.
@@ -42,6 +42,6 @@ pub fn start<'a>(
         tasks.spawn(ingress::run(clients.clone(), objects, config, links));
         let _ = snapshots.wait_for(|snapshot| snapshot.version > 0).await;
         let _ = published.wait_for(|routes: &Arc<RouteConfig>| routes.version > 0).await;
-        Platform { world: snapshots, routes: published, certificates, replicas }
+        Platform { snapshots, routes: published, certificates, replicas }
     })
 }

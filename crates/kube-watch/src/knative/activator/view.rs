@@ -3,8 +3,7 @@
 use super::objects::{Announced, PrivateService, RevisionEndpoints, RevisionInfo};
 use model::moment::Moment;
 use model::revision::ScaleSpec;
-use model::service::{Pod, PodState, ServiceSpec, ServiceView};
-use model::world::{Network, PodName};
+use model::service::{Network, Pod, PodName, PodState, ServiceSpec, ServiceView};
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;

@@ -5,7 +5,7 @@ use kube_api::names::{self, INGRESS_HTTP_PORT, INGRESS_HTTPS_PORT, PRIVATE_HTTP_
 use kube_ingress::id::Kind;
 use kube_ingress::knative::*;
 use kube_ingress::sources::Sources;
-use model::world::Protocol;
+use model::service::Protocol;
 use routes::rule::Rule;
 use routes::{Backend, Target};
 use serde_json::{Value, json};

@@ -16,7 +16,6 @@ impl Admission {
     /// Counts a server error from a pod's app. Returns the length of the ejection, if this error ejects the pod.
     ///
     /// The caller must call [`Admission::advance`] often during the ejection, and at its end.
-    #[doc(hidden)]
     pub fn note_error(&mut self, key: PodKey, now: Moment) -> Option<Duration> {
         // Server errors follow the rule for timeouts (`Late`), which ejects at most half of the pods.
         let is_ejection_allowed = may_eject(FailureKind::Late, self.pod_order.len(), self.unavailable_pods());
@@ -37,7 +36,6 @@ impl Admission {
     }
 
     /// Counts a good response from a pod's app, which ends the pod's streak of errors and any ejection for them.
-    #[doc(hidden)]
     pub fn note_success(&mut self, key: PodKey, woken: &mut Vec<Ticket>) {
         self.change_pod(key, |pod| {
             pod.streak = None;
@@ -48,7 +46,6 @@ impl Admission {
     }
 
     /// Counts an error that may be the client's, such as 429. For ejections it is a good response.
-    #[doc(hidden)]
     pub fn note_refusal(&mut self, key: PodKey, woken: &mut Vec<Ticket>) {
         let refusals = self.pods.get(key.0).map_or(0, |pod| pod.refusals);
         self.note_success(key, woken);
@@ -57,7 +54,6 @@ impl Admission {
 
     /// Returns whether some pod's latest response was an error. If not, the caller can skip
     /// [`Admission::note_success`].
-    #[doc(hidden)]
     pub fn has_errors(&self) -> bool {
         self.count(Group::Failing) > 0
     }

@@ -73,7 +73,6 @@ pub struct Slot {
 
 impl Slot {
     /// Returns whether the request has asked for this very pod.
-    #[doc(hidden)]
     pub fn is_pinned(&self) -> bool {
         self.is_pinned
     }
@@ -221,7 +220,6 @@ impl Admission {
 
     /// Like [`Admission::ask`], for a known client. If the queue is full, a request from a client with few waiting
     /// requests displaces one from a client with many.
-    #[doc(hidden)]
     pub fn ask_for(&mut self, client: IpAddr, now: Moment, draw: u64, woken: &mut Vec<Ticket>) -> Verdict {
         self.make_room_for(client, woken);
         let verdict = self.ask(now, draw);
@@ -241,13 +239,11 @@ impl Admission {
     }
 
     /// Records the client of a queued request, so that a client with many requests does not starve the others.
-    #[doc(hidden)]
     pub fn identify(&mut self, ticket: Ticket, client: IpAddr) {
         self.queue.identify(ticket.0, client.into());
     }
 
     /// Records that a request which had to wait for its `slot` has got its whole response.
-    #[doc(hidden)]
     pub fn note_served(&mut self, slot: Slot) {
         self.queue.waste(self.line_of(slot)).note_served();
     }
@@ -255,7 +251,6 @@ impl Admission {
     /// Records that a client left before the end of its response, after its request had to wait for its `slot`.
     ///
     /// Do not call this for a request that met one of the proxy's timeouts, or whose client left while it was queued.
-    #[doc(hidden)]
     pub fn note_departure(&mut self, slot: Slot, arrived: Moment, granted: Moment, now: Moment) {
         let line = self.line_of(slot);
         let has_waiters = line.map_or(self.queue.unpinned() > 0, |pod| self.queue.has_pinned(pod));
@@ -281,14 +276,12 @@ impl Admission {
 
     /// Returns true while the queue is reordered or a pod is ejected for server errors. The caller must then call
     /// [`Admission::advance`] before and after each change.
-    #[doc(hidden)]
     #[inline]
     pub fn depends_on_time(&self) -> bool {
         self.depends_on_time
     }
 
     /// Sets the time, and ends the ejections and the reordering of the queue if their time is up.
-    #[doc(hidden)]
     pub fn advance(&mut self, now: Moment, woken: &mut Vec<Ticket>) {
         self.now = self.now.max(now);
         self.queue.waste(None).expire(self.now);

@@ -31,7 +31,7 @@ impl Admission {
     }
 
     /// Returns whether to poll a pod for free slots, because requests are queued and others have filled it.
-    pub fn is_worth_asking(&self, key: PodKey) -> bool {
+    pub(crate) fn is_worth_asking(&self, key: PodKey) -> bool {
         let Some(pod) = self.pods.get(key.0).filter(|pod| pod.is_filled_by_others()) else { return false };
         let serves_queue = self.queue.unpinned() > 0 && !pod.removed && !pod.suspended;
         serves_queue || self.queue.has_pinned(key)
@@ -39,7 +39,6 @@ impl Admission {
 
     /// Returns the pods that are worth asking and not polled yet. The caller must poll each of them for as long as
     /// [`Admission::continue_polling`] says.
-    #[doc(hidden)]
     #[inline]
     pub fn begin_polling(&mut self) -> Vec<PodKey> {
         let has_pods_for_queue = self.queue.unpinned() > 0 && self.count(Group::Unpolled) > 0;
@@ -60,7 +59,6 @@ impl Admission {
     }
 
     /// Returns how long the request has waited that would get the pod's next slot. `None` ends the polling.
-    #[doc(hidden)]
     pub fn continue_polling(&mut self, key: PodKey, now: Moment) -> Option<Duration> {
         if !self.is_worth_asking(key) {
             self.change_pod(key, |pod| pod.is_polled = false);
@@ -73,7 +71,6 @@ impl Admission {
     }
 
     /// Returns whether a request with this slot could get one at another pod instead.
-    #[doc(hidden)]
     pub fn has_free_pod_besides(&self, key: PodKey) -> bool {
         let is_free = self.pods.get(key.0).is_some_and(|pod| pod.has_slot() && pod.takes_unpinned());
         self.count(Group::Free) > usize::from(is_free)
@@ -85,13 +82,11 @@ impl Admission {
     /// Returns whether an offer that has `waited` at its activator goes before the direct requests that wait here.
     ///
     /// It is false while none waits. Activators that only compete with each other take whichever slot frees first.
-    #[doc(hidden)]
     pub fn is_turn_of(&self, waited: Duration, now: Moment) -> bool {
         self.queue.is_turn_of(waited, now)
     }
 
     /// Like [`Admission::ask`], for an offer whose turn it is. It goes before all waiting requests but earlier offers.
-    #[doc(hidden)]
     pub fn ask_first(&mut self, now: Moment) -> Verdict {
         if let Some(slot) = self.try_take(now, 0) {
             return Verdict::Go(slot);

@@ -12,8 +12,7 @@ use std::net::IpAddr;
 
 impl Admission {
     /// Like [`Admission::ask`], for a slot at `pod` alone. Returns `None` if that pod is gone.
-    #[doc(hidden)]
-    pub fn ask_pinned(&mut self, pod: PodKey, now: Moment) -> Option<Verdict> {
+    pub(crate) fn ask_pinned(&mut self, pod: PodKey, now: Moment) -> Option<Verdict> {
         self.now = self.now.max(now);
         if self.pods.get(pod.0)?.has_slot() {
             let seq = self.take_seq();
@@ -26,7 +25,6 @@ impl Admission {
     }
 
     /// Like [`Admission::ask_for`], for a slot at `pod` alone. `client` is called only if that pod has none.
-    #[doc(hidden)]
     pub fn ask_pinned_for(
         &mut self,
         client: impl FnOnce() -> Option<IpAddr>,
@@ -45,7 +43,6 @@ impl Admission {
     }
 
     /// Takes the first slot of a pod that serves only pinned requests. The pod counts as removed from the start.
-    #[doc(hidden)]
     pub fn pin_to_new_pod(&mut self, capacity: Option<u32>, now: Moment) -> Slot {
         let mut pod = super::Pod::new(capacity);
         pod.removed = true;
@@ -55,12 +52,10 @@ impl Admission {
     }
 
     /// Like [`Admission::hand_back`], but the request waits for the same pod again.
-    #[doc(hidden)]
     pub fn hand_back_pinned(&mut self, slot: Slot, woken: &mut Vec<Ticket>) -> Ticket {
         self.requeue(slot, Some(slot.pod), woken)
     }
 
-    #[doc(hidden)]
     pub fn is_pinned(&self, ticket: Ticket) -> bool {
         self.queue.get(ticket.0).is_some_and(|waiter| waiter.pod.is_some())
     }

@@ -253,7 +253,6 @@ impl Admission {
     }
 
     /// Returns whether a pod is ejected for its server errors.
-    #[doc(hidden)]
     pub fn is_ejected(&self, key: PodKey) -> bool {
         self.pods.get(key.0).is_some_and(Pod::is_ejected)
     }

@@ -68,7 +68,7 @@ pub struct Probe {
     /// Whether the address is a pod or the cluster IP.
     pub subject: Subject,
     /// When the probe times out. The watch records the failure itself, so the caller only closes the connection.
-    pub deadline: Moment,
+    pub(crate) deadline: Moment,
 }
 
 /// The kind of target that a probe has.

@@ -13,7 +13,7 @@ use std::time::Duration;
 /// How long after its last report a reporter is late: the report interval of 1 s, plus 0.5 s of delay.
 const LATE_AFTER: Duration = Duration::from_millis(1500);
 /// How long a late reporter's last report is carried forward: Knative's default stable window.
-pub const COUNTS_ON: Duration = Duration::from_secs(60);
+pub(crate) const COUNTS_ON: Duration = Duration::from_secs(60);
 
 /// What [`Reporters::fill`] does with one reporter.
 enum Action {

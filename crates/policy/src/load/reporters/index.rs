@@ -4,7 +4,7 @@
 
 use super::Reporters;
 use super::reporter::Reporter;
-use model::world::PodName;
+use model::service::PodName;
 
 /// The number of reporters above which the map is built. The map is dropped only at half this number, so that
 /// a list near the threshold does not rebuild it again and again.

@@ -14,15 +14,13 @@ mod surplus;
 #[cfg(test)]
 mod tests;
 
-pub use fill::COUNTS_ON;
-pub use reporter::PUSHES;
+pub(crate) use reporter::PUSHES;
 pub use saved::{SavedReporter, SavedReporters};
 
 use crate::load::collect::{Collection, Dropped};
 use model::moment::Moment;
-use model::service::Pod;
+use model::service::{Pod, PodName};
 use model::stat::Stat;
-use model::world::PodName;
 use reporter::{Adjustments, LastPush, Reporter};
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
@@ -137,7 +135,6 @@ impl Reporters {
 
     /// Applies a new pod list. Stops tracking the pods that are only in `before`, and marks the
     /// reporters in `current` as pods.
-    #[doc(hidden)]
     pub fn set_pods(&mut self, before: &[Pod], current: &[Pod], now: Moment) {
         if self.list.is_empty() && self.removed.is_empty() && before.is_empty() {
             return;
@@ -169,7 +166,6 @@ impl Reporters {
     }
 
     /// Returns whether the sender is a tracked pod, rather than an activator.
-    #[doc(hidden)]
     pub fn is_pod(&self, sender: &Heard) -> bool {
         self.get(sender).is_some_and(|reporter| reporter.last_push.is_pod())
     }
@@ -186,19 +182,9 @@ impl Reporters {
     }
 
     /// Returns the number of tracked reporters.
-    pub fn len(&self) -> usize {
+    #[cfg(test)]
+    pub(crate) fn len(&self) -> usize {
         self.list.len()
-    }
-
-    /// Returns whether no reporter is tracked.
-    pub fn is_empty(&self) -> bool {
-        self.list.is_empty()
-    }
-
-    /// Prefetches the reporter at `index` into the CPU cache by reading it. The result has no meaning.
-    pub fn touch(&self, index: Option<u32>) -> u64 {
-        let reporter = index.and_then(|index| self.list.get(index as usize));
-        reporter.map_or(0, |reporter| reporter.in_flight.to_bits() ^ reporter.reported_at.unix_nanos().cast_unsigned())
     }
 
     /// Returns the approximate heap usage, without the shared names.

@@ -1,15 +1,15 @@
 //! The state of one pod or activator: its last report, and when it last pushed (sent a report unasked).
 
 use model::moment::Moment;
+use model::service::PodName;
 use model::stat::Stat;
-use model::world::PodName;
 use std::time::Duration;
 
 /// How long a pod counts as pushing after a push: the report interval plus 0.5 s of delay.
 ///
 /// After this time the pod is scraped. If a push then arrives for a second that a scrape has
 /// covered, the push is not counted.
-pub const PUSHES: Duration = Duration::from_millis(1500);
+pub(crate) const PUSHES: Duration = Duration::from_millis(1500);
 
 /// A reporter and its last report, sized to one cache line.
 #[derive(Clone, Debug, PartialEq)]

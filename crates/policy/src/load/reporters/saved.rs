@@ -3,7 +3,7 @@
 use super::reporter::{Adjustments, Announced, Estimate, LastPush, Reporter};
 use super::{REMOVED_MAX, REPORTERS_MAX, RemovedPod, Reporters};
 use model::moment::Moment;
-use model::world::PodName;
+use model::service::PodName;
 
 /// The saved state of [`Reporters`].
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -2,8 +2,7 @@
 
 use super::Reporters;
 use model::moment::Moment;
-use model::service::Pod;
-use model::world::PodName;
+use model::service::{Pod, PodName};
 use std::cmp::Ordering;
 use std::time::Duration;
 
@@ -21,7 +20,6 @@ struct Candidate {
 
 impl Reporters {
     /// Chooses `excess` pods to remove: starting pods first, then the least busy, and the youngest on a tie.
-    #[doc(hidden)]
     pub fn surplus(&self, pods: &[Pod], excess: usize, now: Moment) -> Vec<PodName> {
         let mut candidates = Vec::new();
         for (index, pod) in pods.iter().enumerate() {

@@ -126,10 +126,10 @@ fn an_announcement_after_a_report_is_not_counted_twice() {
     assert!(!meter.enter(ms(10_981)));
     let last = report(ms(11_000), meter.tick(ms(11_000)).unwrap(), false);
     assert!((1.9..=2.0).contains(&last), "{last}");
-    assert_eq!(report(ms(11_001), meter.announce(ms(11_001)).unwrap(), true), 2.0);
+    assert_eq!(report(ms(11_001), meter.announce(0.0, ms(11_001)).unwrap(), true), 2.0);
     // If the activator stalled here, two would be carried forward. It continues, so three are.
     assert!(!meter.enter(ms(11_500)));
-    assert_eq!(report(ms(11_500), meter.announce(ms(11_500)).unwrap(), true), 3.0);
+    assert_eq!(report(ms(11_500), meter.announce(0.0, ms(11_500)).unwrap(), true), 3.0);
     assert_eq!(report(ms(12_000), meter.tick(ms(12_000)).unwrap(), false), 3.0);
 }
 

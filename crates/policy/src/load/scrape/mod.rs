@@ -15,10 +15,6 @@ mod service;
 mod tests;
 pub mod way;
 
-/// The name that [`PodStat`] has in the released API.
-#[doc(hidden)]
-pub use PodStat as Said;
-
 use model::compat::Compat;
 use model::moment::Moment;
 use model::stat::Stat;
@@ -28,7 +24,7 @@ use std::time::Duration;
 use way::Way;
 
 /// The pod name of the stat that is extrapolated from a sample.
-pub const SCRAPER: &str = "service-scraper";
+pub(crate) const SCRAPER: &str = "service-scraper";
 
 /// A pod that may be scraped: ready and not terminating.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

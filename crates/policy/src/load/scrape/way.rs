@@ -25,7 +25,7 @@ impl Way {
     }
 
     /// Returns whether pods are scraped directly.
-    pub fn asks_pods(&self) -> bool {
+    pub(crate) fn asks_pods(&self) -> bool {
         match self.mode {
             MeshMode::Auto => self.addressable || self.passthrough,
             MeshMode::Enabled => false,

@@ -45,12 +45,12 @@ impl DelayWindow {
     }
 
     /// Returns the maximum as of the last recording, or `None` if the window is empty.
-    pub fn largest(&self) -> Option<i32> {
+    pub(crate) fn largest(&self) -> Option<i32> {
         self.candidates.front().map(|oldest| oldest.value)
     }
 
     /// Changes the span, and keeps the recorded values.
-    pub fn resize(&mut self, span: Duration) {
+    pub(crate) fn resize(&mut self, span: Duration) {
         self.span_buckets = bucket_count(span, self.granularity);
     }
 
@@ -69,14 +69,14 @@ impl DelayWindow {
     }
 
     /// Frees the values if all have expired.
-    pub fn release(&mut self, now: Moment) {
+    pub(crate) fn release(&mut self, now: Moment) {
         let bucket = self.bucket_of(now);
         if self.candidates.back().is_some_and(|newest| self.has_expired(newest, bucket)) {
             self.candidates = VecDeque::new();
         }
     }
 
-    pub fn heap_bytes(&self) -> usize {
+    pub(crate) fn heap_bytes(&self) -> usize {
         self.candidates.capacity() * size_of::<Candidate>()
     }
 

@@ -58,7 +58,7 @@ pub struct SavedWindow {
 
 impl Window {
     /// Creates an empty window of one-second buckets.
-    pub fn new(span: Duration, aggregation: Aggregation) -> Window {
+    pub(crate) fn new(span: Duration, aggregation: Aggregation) -> Window {
         Window::with_granularity(span, 1, aggregation)
     }
 
@@ -79,7 +79,7 @@ impl Window {
     }
 
     /// Exports the state for [`Window::restore`].
-    pub fn save(&self) -> SavedWindow {
+    pub(crate) fn save(&self) -> SavedWindow {
         let last = self.last_written.unwrap_or_default();
         let oldest_first = (0..to_i64(self.buckets.len())).rev().map(|age| self.bucket(last - age));
         let buckets = oldest_first.skip_while(|&value| is_positive_zero(value)).collect();
@@ -87,7 +87,7 @@ impl Window {
     }
 
     /// Restores saved state into a window over `span`, dropping buckets that do not fit.
-    pub fn restore(span: Duration, aggregation: Aggregation, saved: &SavedWindow) -> Window {
+    pub(crate) fn restore(span: Duration, aggregation: Aggregation, saved: &SavedWindow) -> Window {
         let mut window = Window::new(span, aggregation);
         // The first write cannot be after the last. If either is `None`, so is the minimum.
         window.first_written = saved.first.min(saved.last);
@@ -106,7 +106,7 @@ impl Window {
         window
     }
 
-    pub fn aggregation(&self) -> Aggregation {
+    pub(crate) fn aggregation(&self) -> Aggregation {
         self.aggregation
     }
 
@@ -133,20 +133,15 @@ impl Window {
         }
     }
 
-    /// Prefetches the bucket `index` by reading it. The result has no meaning.
-    pub(crate) fn touch(&self, index: i64) -> u64 {
-        self.bucket(index).to_bits()
-    }
-
     /// Frees the buckets if the window [is empty](Window::is_empty) at `now`.
-    pub fn release(&mut self, now: Moment) {
+    pub(crate) fn release(&mut self, now: Moment) {
         if !self.buckets.is_empty() && self.is_empty(now) {
             self.buckets = Vec::new();
             self.total = 0.0;
         }
     }
 
-    pub fn heap_bytes(&self) -> usize {
+    pub(crate) fn heap_bytes(&self) -> usize {
         self.buckets.capacity() * size_of::<f64>()
     }
 
@@ -163,7 +158,7 @@ impl Window {
 
     /// Returns the value of the Unix second `index`. Returns `None` outside the recorded range, or if buckets are
     /// longer than a second.
-    pub fn second(&self, index: i64) -> Option<f64> {
+    pub(crate) fn second(&self, index: i64) -> Option<f64> {
         let first = self.first_written?;
         let last = self.last_written?;
         if self.bucket_seconds != 1 || !(first..=last).contains(&index) {

@@ -28,9 +28,6 @@ use std::collections::VecDeque;
 use std::time::Duration;
 use window::Window;
 
-/// The name of this minimum scale among a decision's limits.
-pub const RULE: &str = "capacity";
-
 /// The best rate halves in this many seconds, so that it follows requests that have become heavier.
 const BEST_HALF_LIFE: f64 = 120.0;
 /// A learned capacity doubles, and [`Capacity::record`] halves, in this many seconds.

@@ -5,8 +5,7 @@ use crate::scaling::decider::Status;
 use crate::scaling::evaluate::{ScaleInputs, ScalerState, evaluate};
 use crate::scaling::scale::Memory;
 use model::compat::Compat;
-use model::service::PodState;
-use model::world::Path;
+use model::service::{Path, PodState};
 use std::sync::Arc;
 
 fn second(seconds: i64) -> Moment {

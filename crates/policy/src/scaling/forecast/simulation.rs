@@ -3,9 +3,10 @@
 use super::Course;
 use super::search::Search;
 use crate::scaling::evaluate::{Evaluation, ScaleInputs, ScalerState, evaluate};
+use crate::scaling::limit::Floor;
 use crate::scaling::limit::{LimitKind, Steps};
 use model::moment::Moment;
-use model::world::Path;
+use model::service::Path;
 use std::time::Duration;
 
 /// A copy of a revision's state that advances in simulated time.
@@ -63,7 +64,7 @@ impl<'a, F: FnMut(Moment) -> Option<i32> + Clone> Simulation<'a, F> {
             ready: course.ready,
             starting: course.starting,
             pods: course.pods,
-            floor: (self.floor)(at),
+            floor: Floor::higher((self.floor)(at), None),
             in_path_for: course.in_path_since.map(|since| at.since(since)),
         };
         let state = ScalerState {

@@ -4,8 +4,7 @@ use super::*;
 use crate::load::collect::Silence;
 use crate::scaling::evaluate::{Evaluation, ScaleInputs, ScalerState, evaluate};
 use model::revision::{Aggregation, Bounds, ScaleSpec, WindowSpec};
-use model::service::ServiceSpec;
-use model::world::Path;
+use model::service::{Path, ServiceSpec};
 
 /// A deterministic random number generator.
 struct Rng(u64);

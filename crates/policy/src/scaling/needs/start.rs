@@ -4,8 +4,7 @@
 //! does not know, so no pod waits for such a dependency.
 
 use model::revision::RevisionId;
-use model::service::Dependency;
-use model::world::StartFailureKind;
+use model::service::{Dependency, StartFailureKind};
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 

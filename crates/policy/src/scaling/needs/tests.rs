@@ -1,8 +1,7 @@
 use super::start::{self, Progress};
 use super::*;
 use model::revision::RevisionId;
-use model::service::Dependency;
-use model::world::StartFailureKind;
+use model::service::{Dependency, StartFailureKind};
 use std::collections::HashSet;
 
 /// Whether a path of one edge or more leads from each node to each other, by Warshall's algorithm.

@@ -6,7 +6,7 @@ use super::processor::Processor;
 use super::{Event, Requests};
 use crate::model::cluster::{Cluster, Phase};
 use crate::scenario::overload::RequestKind;
-use model::world::PodName;
+use model::service::PodName;
 use policy::admission::abandoned::ResponseTimes;
 use policy::admission::admit::PodKey;
 use policy::admission::list::Key;

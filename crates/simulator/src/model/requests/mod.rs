@@ -18,7 +18,7 @@ use super::times::RequestTimes;
 use super::traffic::Sums;
 use super::{BEGINS, STEP_SECONDS};
 use crate::random::Random;
-use crate::scenario::Setup;
+use crate::scenario::Scenario;
 use crate::scenario::overload::Overload;
 use clients::{Attempt, Source};
 use gate::{ACTIVATOR, Gate, Passage};
@@ -34,7 +34,7 @@ const FIRST_CROWD_STREAM: usize = 2;
 const PROXY_STREAM: usize = 3;
 
 pub(super) struct Requests {
-    scenario: Arc<Setup>,
+    scenario: Arc<Scenario>,
     model: Overload,
     now: f64,
     /// By nanosecond, and then in the order of their making.
@@ -84,7 +84,7 @@ struct Request {
 }
 
 impl Requests {
-    pub(super) fn new(scenario: Arc<Setup>, model: Overload) -> Requests {
+    pub(super) fn new(scenario: Arc<Scenario>, model: Overload) -> Requests {
         let seed = scenario.variation.seed;
         let streams = std::iter::once(FIRST_CROWD_STREAM).chain(PROXY_STREAM + 1..).take(model.crowds.len());
         Requests {

@@ -5,8 +5,7 @@ mod spec;
 
 use model::moment::Moment;
 use model::revision::RevisionId;
-use model::service::{Order, Pod, PodState, ServiceView, Snapshot};
-use model::world::{Holding, Path, Routes};
+use model::service::{Holding, Order, Path, Pod, PodState, Routes, ServiceView, Snapshot};
 use runtime::platform::Platform;
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -131,7 +130,7 @@ impl Harness {
     }
 
     pub(crate) fn snapshot(&self) -> Arc<Snapshot> {
-        Arc::clone(&self.platform.world.borrow())
+        Arc::clone(&self.platform.snapshots.borrow())
     }
 
     pub(crate) fn view(&self) -> Arc<ServiceView> {
@@ -140,7 +139,7 @@ impl Harness {
 
     /// Waits for a view that satisfies `is`.
     pub(crate) async fn until(&self, what: &str, is: impl Fn(&ServiceView) -> bool) -> Arc<ServiceView> {
-        let mut world = self.platform.world.clone();
+        let mut world = self.platform.snapshots.clone();
         let seen = world.wait_for(|snapshot| is(&snapshot.revisions[&web()]));
         match tokio::time::timeout(DEADLINE, seen).await {
             Ok(seen) => Arc::clone(&seen.unwrap().revisions[&web()]),

@@ -2,7 +2,6 @@
 
 use http::header::{CONTENT_LENGTH, HOST, HeaderMap};
 use http::{Method, Version, request};
-use http_proxy::message::convert::RawTarget;
 use std::fmt;
 
 /// A connection from its beginning to its end.
@@ -22,6 +21,10 @@ pub(super) enum Step {
     /// Its body broke off.
     Broken,
 }
+
+/// A request extension with the target as it came, if the URI had to escape it.
+#[derive(Clone)]
+pub(super) struct RawTarget(pub(super) String);
 
 /// A request as a handler sees it.
 #[derive(Debug)]
@@ -116,7 +119,7 @@ impl Served {
     /// said once.
     pub(super) fn new(mut parts: request::Parts, body: Vec<u8>, trailers: Option<HeaderMap>) -> Served {
         let hosts = parts.headers.get_all(HOST).iter().count();
-        let mut target = RawTarget::of(&parts).map_or_else(|| parts.uri.to_string(), str::to_owned);
+        let mut target = parts.extensions.remove::<RawTarget>().map_or_else(|| parts.uri.to_string(), |raw| raw.0);
         if let (Some(_), Some(authority)) = (parts.uri.scheme(), parts.uri.authority()) {
             let host = authority.as_str().rsplit('@').next().unwrap_or_default();
             if let Ok(host) = host.try_into() {

@@ -1,6 +1,6 @@
 //! Feeds an input over socket pairs to hyper and to our server, which reads bodies in both of its ways.
 
-use super::heard::{Heard, Served, Step};
+use super::heard::{Heard, RawTarget, Served, Step};
 use bytes::Bytes;
 use http::{Request, Response, StatusCode, request};
 use http_body::Body;
@@ -85,7 +85,12 @@ impl Handler for &Recorder {
     type Held = Infallible;
 
     async fn handle(&self, head: RequestHead, mut body: Incoming) -> Handled<Full<Bytes>, Infallible> {
-        let parts = request::Parts::from(&head);
+        let mut parts = request::Parts::from(&head);
+        if let Ok(raw) = str::from_utf8(head.wire_target())
+            && raw != head.target()
+        {
+            parts.extensions.insert(RawTarget(raw.to_owned()));
+        }
         let arrived = if self.takes_arrived { body.take_arrived(usize::MAX) } else { None };
         self.arrived.set(self.arrived.get() + u64::from(arrived.is_some()));
         let (step, response) = match arrived {

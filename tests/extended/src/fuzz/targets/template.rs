@@ -4,9 +4,10 @@
 use super::super::Target;
 use super::super::words::{about, must, one, seen};
 use http::{HeaderName, HeaderValue, Request};
+use http_proxy::message::request::RequestHead;
 use model::compat::Compat;
 use observe::request_log::{DEFAULT_TEMPLATE, Template};
-use observe::{Identity, RequestFacts};
+use observe::{Arrival, Identity};
 use std::net::SocketAddr;
 use tests::support::draw::Draw;
 
@@ -149,14 +150,14 @@ fn judge(input: &[u8]) -> Result<u64, String> {
             request.headers_mut().append(name, value);
         }
     }
-    let parts = request.into_parts().0;
+    let mut head = RequestHead::from(&request.into_parts().0);
+    head.set_wire_target(target.as_bytes());
     let peer = SocketAddr::from(([1, 2, 3, 4], 5));
-    let facts =
-        RequestFacts { parts: &parts, target: Some(target), peer, tls: false, body_length: None, by_agent: false };
+    let arrival = Arrival { head: &head, peer, tls: false, body_length: None, by_agent: false };
     let who = Identity { revision: "rev".into(), pod: "pod-1".into(), ..Identity::default() };
     let mut shapes = Vec::new();
     for compat in [Compat::Better, Compat::Strict] {
-        let line = compiled.show(&facts, (200, 12, 0.0125), &who, compat);
+        let line = compiled.show(&arrival, (200, 12, 0.0125), &who, compat);
         let ended = line.is_empty() || line.ends_with('\n') || compat == Compat::Strict;
         must(ended, || format!("the line has no end: {line:?}"))?;
         must(line.len() <= LINE_MAX, || format!("a line of {} bytes", line.len()))?;

@@ -5,7 +5,6 @@
 
 mod figures;
 mod file;
-#[doc(hidden)]
 pub mod shapes;
 
 pub use figures::{record, run};
@@ -21,7 +20,7 @@ use model::service::ServiceSpec;
 use policy::load::collect::Silence;
 use simulator::Simulation;
 use simulator::load::Demand;
-use simulator::scenario::{Arrivals, Pods, Policy, Requests, Setup};
+use simulator::scenario::{Arrivals, Pods, Policy, Requests, Scenario};
 use std::time::Duration;
 
 /// Start time of pods where a load does not say.
@@ -76,7 +75,7 @@ impl Setting {
         (load / self.target - 1e-3).ceil().max(0.0) as u32
     }
 
-    fn simulation(&self, load: &Load, compat: Compat) -> Simulation<'static> {
+    fn simulation(&self, load: &Load, compat: Compat) -> Simulation {
         let requests = Requests {
             duration: self.service,
             cores: 0.0,
@@ -86,9 +85,9 @@ impl Setting {
             held_max: f64::INFINITY,
         };
         let policy = Policy::Zeroscale { compat, silence: Silence::Unknown, burst_reports: false };
-        let mut setup = Setup::new(load.clone(), Demand::Concurrency, requests, policy, self.revision());
+        let mut setup = Scenario::new(load.clone(), Demand::Concurrency, requests, policy, self.revision());
         setup.pods = Pods { initial: self.pods, stop: Duration::from_secs_f64(self.drain), ..Pods::default() };
-        Simulation::of(setup.into())
+        Simulation::new(setup.into())
     }
 
     fn revision(&self) -> ServiceSpec {

@@ -1,7 +1,8 @@
 //! Loads that wake a service with `learn-capacity`, for many kinds of apps and clients.
 
 use super::{Draw, Row, around, compare, crowd, mean, percent_served, run, times, uniform};
-use simulator::internal::{App, Crowd, Disconnect, End, RequestKind};
+use simulator::model::End;
+use simulator::scenario::overload::{App, Crowd, Disconnect, RequestKind};
 use tests::support::draw::spread;
 
 /// More pods help the apps before [`Kind::Async`].

@@ -1,7 +1,8 @@
 //! A minute of errors at a fixed number of pods, and the share of the good requests that it costs.
 
 use super::{Draw, Row, around, compare, crowd, percent_served, run};
-use simulator::internal::{Crowd, End, Failures, RequestKind};
+use simulator::model::End;
+use simulator::scenario::overload::{Crowd, Failures, RequestKind};
 use tests::support::draw::spread;
 
 /// The workers of a pod without a limit.

@@ -3,7 +3,8 @@
 //! Each load runs on a fixed number of pods, and again with room to scale.
 
 use super::{Draw, Row, around, run, times, uniform};
-use simulator::internal::{Crowd, Disconnect, End, RequestKind};
+use simulator::model::End;
+use simulator::scenario::overload::{Crowd, Disconnect, RequestKind};
 use std::fmt::Write;
 use tests::support::draw::spread;
 

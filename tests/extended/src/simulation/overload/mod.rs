@@ -8,8 +8,11 @@ pub mod ejection;
 pub mod healthy;
 pub mod queue;
 
-use simulator::internal::{Call, Crowd, Distribution, End, InputError, Overload, run_requests};
 use simulator::model::Outcome;
+use simulator::model::{Call, End};
+use simulator::scenario::Distribution;
+use simulator::scenario::overload::{Crowd, Overload};
+use simulator::{InputError, Scenario, Simulation};
 use std::fmt;
 use std::time::Duration;
 use tests::support::draw::Draw;
@@ -38,7 +41,12 @@ impl fmt::Display for Row {
 }
 
 fn run(yaml: &str, adjust: impl FnOnce(&mut Overload)) -> Result<(Outcome, Vec<Call>), String> {
-    run_requests(yaml, adjust).map_err(InputError::into_message)
+    let mut scenario = Scenario::parse(yaml).map_err(InputError::into_message)?;
+    adjust(scenario.overload.as_mut().ok_or("the scenario has no key for single requests")?);
+    let mut run = Simulation::new(scenario.into());
+    while run.step() {}
+    let calls = run.calls().unwrap_or_default().to_vec();
+    Ok((run.finish(), calls))
 }
 
 fn times(text: &str) -> Result<Distribution, String> {

@@ -1,7 +1,8 @@
 //! Two minutes of more requests than a fixed number of pods can serve.
 
 use super::{Draw, Row, around, compare, crowd, percent_served, run, uniform};
-use simulator::internal::{Call, Crowd, End, RequestKind, Route};
+use simulator::model::{Call, End};
+use simulator::scenario::overload::{Crowd, RequestKind, Route};
 use tests::support::draw::spread;
 
 /// Goodput is measured between these seconds.

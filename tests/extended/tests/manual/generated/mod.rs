@@ -3,7 +3,6 @@
 mod chart;
 mod comment;
 mod help;
-mod moved;
 mod reason_codes;
 mod schemas;
 mod source;
@@ -114,13 +113,6 @@ fn reason_codes() {
     }
     let pages = crate::links::files(&repository().join("docs/reasons"), &["md"]);
     assert_eq!(pages.len(), ReasonCode::ALL.len() + 1, "a page belongs to no code");
-}
-
-#[test]
-fn moved_pages() {
-    for (page, text) in moved::stubs() {
-        check_page(&page, &text);
-    }
 }
 
 #[test]

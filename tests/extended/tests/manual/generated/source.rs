@@ -20,12 +20,12 @@ const GROUPS: [(&str, &str); 7] = [
 /// These look like metrics, but are labels.
 const LABELS: [&str; 3] = ["kn_configuration_name", "kn_revision_name", "kn_service_name"];
 
-/// The code below these folders, without tests and released copies.
+/// The code below these folders, without tests.
 fn code_of(folders: &[&str]) -> String {
     let mut paths = Vec::from_iter(folders.iter().flat_map(|folder| files(&repository().join(folder), &["rs"])));
     paths.retain(|path| {
         let mut parts = path.strip_prefix(repository()).unwrap().iter();
-        !parts.any(|part| ["tests", "tests.rs", "released"].iter().any(|name| part == *name))
+        !parts.any(|part| ["tests", "tests.rs"].iter().any(|name| part == *name))
     });
     paths.sort();
     let texts = paths.iter().map(|path| std::fs::read_to_string(path).unwrap());

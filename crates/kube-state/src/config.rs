@@ -2,13 +2,21 @@
 
 use crate::election::Election;
 use k8s_openapi::api::networking::v1::NetworkPolicyPeer;
+use kube_api::inject::Injector;
+use model::compat::Compat;
 use runtime::config::env::Env;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
-/// The chart's values that the released `Config` cannot hold.
+/// What the controller is started with.
 #[derive(Clone, Debug, Default)]
-pub struct Options {
+pub struct Config {
+    /// This pod's name, which is its identity in the Lease.
+    pub pod: String,
+    /// Strict mode has no signals, so services with any are refused.
+    pub compat: Compat,
+    /// How sidecars are injected.
+    pub injector: Injector,
     /// Names of Secrets that pull the sidecar's image.
     pub pull_secrets: Vec<String>,
     /// A merge patch for the sidecar's `securityContext`.
@@ -19,14 +27,19 @@ pub struct Options {
     pub omits_deletion_cost: bool,
     pub doze: DozeOptions,
     pub election: Election,
+    /// Whether to manage Ingresses and the Gateway API.
+    pub manages_ingress: bool,
     pub ingress: kube_ingress::Options,
 }
 
-impl Options {
+impl Config {
     /// From the environment; errors are collected in `env`.
-    pub fn read(env: &mut Env) -> Options {
+    pub fn read(env: &mut Env, compat: Compat) -> Config {
         let secrets = env.text("ZEROSCALE_SIDECAR_PULL_SECRETS");
-        Options {
+        Config {
+            pod: env.required("POD_NAME"),
+            compat,
+            injector: env.own("ZEROSCALE_INJECTOR", json).unwrap_or_default(),
             pull_secrets: secrets
                 .split(',')
                 .map(str::trim)
@@ -39,6 +52,7 @@ impl Options {
             omits_deletion_cost: env.own("ZEROSCALE_DELETION_COST", json) == Some(false),
             doze: DozeOptions::read(env),
             election: Election::read(env),
+            manages_ingress: env.flag(kube_api::names::INGRESS_VARIABLE),
             ingress: kube_ingress::Options::read(env),
         }
     }
@@ -55,7 +69,7 @@ pub struct DozeOptions {
 }
 
 impl DozeOptions {
-    pub fn read(env: &mut Env) -> DozeOptions {
+    pub(crate) fn read(env: &mut Env) -> DozeOptions {
         let percentage = |text: &str| match model::percent::parse(text)? {
             percentage @ 0.0..=1000.0 => Ok(percentage),
             _ => Err("must be between 0 and 1000".to_owned()),

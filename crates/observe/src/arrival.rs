@@ -1,11 +1,10 @@
 //! The view of a request that telemetry takes before its head is rewritten.
 
-use http::{Version, header, request};
+use http::Version;
 use http_proxy::message::name::{Name, Names};
 use http_proxy::message::request::RequestHead;
 use http_proxy::message::{fields, head};
 use model::compat::Compat;
-use std::borrow::Cow;
 use std::net::SocketAddr;
 
 /// The tag of requests that name no route.
@@ -13,69 +12,15 @@ pub(super) const NO_ROUTE: &str = "kn:disabled";
 
 /// A request as received.
 #[derive(Clone, Copy)]
-pub struct RequestFacts<'a> {
+pub struct Arrival<'a> {
     /// Its head, before targets and headers are rewritten for the app.
-    pub parts: &'a request::Parts,
-    /// The raw request target, if the URI could not represent it.
-    pub target: Option<&'a str>,
+    pub head: &'a RequestHead,
     /// The client's address.
     pub peer: SocketAddr,
     /// The peer is trusted, so its user agent can mark a probe.
     pub by_agent: bool,
     pub tls: bool,
     /// Length of the body if it is known; 0 without one.
-    pub body_length: Option<u64>,
-}
-
-impl<'a> RequestFacts<'a> {
-    /// The host that the client named, with its port if it named one.
-    pub fn host(&self) -> &'a str {
-        let authority = self.parts.uri.authority().map(http::uri::Authority::as_str);
-        let field = || self.parts.headers.get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or("");
-        authority.unwrap_or_else(field)
-    }
-
-    /// The target from the request line, or HTTP/2's `:path`.
-    pub fn target(&self) -> Cow<'a, str> {
-        if let Some(target) = self.target {
-            return Cow::Borrowed(target);
-        }
-        let uri = &self.parts.uri;
-        match uri.path_and_query() {
-            None => Cow::Borrowed(self.host()),
-            Some(_) if uri.scheme().is_some() && self.parts.version < Version::HTTP_2 => Cow::Owned(uri.to_string()),
-            Some(path) => Cow::Borrowed(path.as_str()),
-        }
-    }
-
-    /// The protocol as `HTTP/1.1`.
-    pub fn protocol(&self) -> &'static str {
-        protocol(self.parts.version)
-    }
-
-    /// The peer's address, with IPv4-mapped addresses converted to IPv4.
-    pub fn peer(&self) -> SocketAddr {
-        canonical(self.peer)
-    }
-
-    /// Lends the same request as an [`Arrival`].
-    pub(crate) fn convert<R>(&self, read: impl FnOnce(&Arrival<'_>) -> R) -> R {
-        let RequestFacts { parts, peer, by_agent, tls, body_length, .. } = *self;
-        let mut head = RequestHead::from(parts);
-        head.address(self.host().as_bytes());
-        head.set_wire_target(self.target().as_bytes());
-        read(&Arrival { head: &head, peer, by_agent, tls, body_length })
-    }
-}
-
-/// [`RequestFacts`] as the proxies have them.
-#[doc(hidden)]
-#[derive(Clone, Copy)]
-pub struct Arrival<'a> {
-    pub head: &'a RequestHead,
-    pub peer: SocketAddr,
-    pub by_agent: bool,
-    pub tls: bool,
     pub body_length: Option<u64>,
 }
 
@@ -111,29 +56,22 @@ impl<'a> Arrival<'a> {
     }
 
     pub(super) fn protocol(&self) -> &'static str {
-        protocol(self.head.version)
+        match self.head.version {
+            Version::HTTP_10 => "HTTP/1.0",
+            Version::HTTP_2 => "HTTP/2.0",
+            _ => "HTTP/1.1",
+        }
     }
 
+    /// The peer's address, with IPv4-mapped addresses converted to IPv4.
     pub(super) fn peer(&self) -> SocketAddr {
-        canonical(self.peer)
+        SocketAddr::new(self.peer.ip().to_canonical(), self.peer.port())
     }
 
     /// A header's first value; empty without one, or when it is not text.
     pub(super) fn text(&self, name: &str) -> &'a str {
         self.head.header(name).and_then(fields::text).unwrap_or("")
     }
-}
-
-fn protocol(version: Version) -> &'static str {
-    match version {
-        Version::HTTP_10 => "HTTP/1.0",
-        Version::HTTP_2 => "HTTP/2.0",
-        _ => "HTTP/1.1",
-    }
-}
-
-fn canonical(address: SocketAddr) -> SocketAddr {
-    SocketAddr::new(address.ip().to_canonical(), address.port())
 }
 
 /// Splits `host:port`, and strips an IPv6 address's brackets.
@@ -155,30 +93,11 @@ pub(crate) fn split_host(host: &str) -> (&str, Option<u16>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use http::Request;
-
-    fn parts(lines: &[(&str, &str)]) -> request::Parts {
-        let request = lines.iter().fold(Request::get("/x"), |request, (name, value)| request.header(*name, *value));
-        request.body(()).unwrap().into_parts().0
-    }
-
-    fn facts(parts: &request::Parts) -> RequestFacts<'_> {
-        RequestFacts {
-            parts,
-            target: None,
-            peer: "127.0.0.1:1".parse().unwrap(),
-            by_agent: true,
-            tls: false,
-            body_length: Some(0),
-        }
-    }
+    use crate::tests::{arrival, head};
 
     #[test]
     fn route_tags_follow_the_two_headers() {
-        let tag = |lines: &[(&str, &str)]| {
-            let parts = parts(lines);
-            facts(&parts).convert(|arrival| arrival.route_tag().to_owned())
-        };
+        let tag = |lines: &[(&str, &str)]| arrival(&head("/x", lines)).route_tag().to_owned();
         assert_eq!(tag(&[]), "kn:disabled");
         assert_eq!(tag(&[("knative-serving-default-route", "true")]), "kn:default");
         assert_eq!(tag(&[("knative-serving-tag", "blue")]), "blue");
@@ -190,18 +109,17 @@ mod tests {
 
     #[test]
     fn any_of_three_headers_makes_a_probe() {
-        let is_probe = |facts: &RequestFacts<'_>, compat| facts.convert(|arrival| arrival.is_any_probe(compat));
-        let probe = |name: &str, value: &str| is_probe(&facts(&parts(&[(name, value)])), Compat::Strict);
+        let probe = |name: &str, value: &str| arrival(&head("/x", &[(name, value)])).is_any_probe(Compat::Strict);
         assert!(probe("user-agent", "kube-probe/1.30"));
         assert!(probe("k-network-probe", "queue"));
         assert!(probe("k-kubelet-probe", "x"));
         assert!(!probe("k-kubelet-probe", ""));
         assert!(!probe("user-agent", "Knative-Activator-Probe"));
-        let header = parts(&[("k-kubelet-probe", "x")]);
-        assert!(!is_probe(&facts(&header), Compat::Better), "a client cannot hide behind a header");
-        let agent = parts(&[("user-agent", "kube-probe/1")]);
-        let stranger = RequestFacts { by_agent: false, ..facts(&agent) };
-        assert!(is_probe(&facts(&agent), Compat::Better) && !is_probe(&stranger, Compat::Better));
+        let header = head("/x", &[("k-kubelet-probe", "x")]);
+        assert!(!arrival(&header).is_any_probe(Compat::Better), "a client cannot hide behind a header");
+        let agent = head("/x", &[("user-agent", "kube-probe/1")]);
+        let stranger = Arrival { by_agent: false, ..arrival(&agent) };
+        assert!(arrival(&agent).is_any_probe(Compat::Better) && !stranger.is_any_probe(Compat::Better));
     }
 
     #[test]

@@ -1,3 +1,0 @@
-//! What the released entry points of several crates share.
-
-pub mod bridge;
