@@ -9,7 +9,7 @@ updates:
       crates:
         update-types: [minor, patch]
   - package-ecosystem: npm
-    directory: /crates/dashboard/web
+    directory: /crates/tools/dashboard/web
     schedule:
       interval: monthly
     groups:

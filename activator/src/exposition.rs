@@ -4,7 +4,7 @@
 use crate::Shared;
 use crate::metrics::lost_connections;
 use crate::revision::Revision;
-use observe::metrics::{Attribute, Family, Instrument, More, Point, Sample, Scope, Unit};
+use request_telemetry::metrics::{Attribute, Family, Instrument, More, Point, Sample, Scope, Unit};
 use std::sync::Arc;
 
 static CONCURRENCY: Instrument = request_instrument(

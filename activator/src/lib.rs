@@ -34,7 +34,7 @@ use http_proxy::server::serve::Port;
 use model::moment::Moment;
 use model::revision::RevisionId;
 use model::service::Holding;
-use observe::Observer;
+use request_telemetry::Observer;
 use runtime::shutdown::Shutdown;
 use runtime::telemetry::stats::StatSink;
 pub use serve::{Links, run};
@@ -286,12 +286,12 @@ impl Activator {
     /// Renders the per-revision and request metrics in the Prometheus text format.
     pub fn exposition(&self) -> String {
         self.request_exposition()
-            .unwrap_or_else(|| observe::metrics::families(&exposition::collect(&self.shared).families))
+            .unwrap_or_else(|| request_telemetry::metrics::families(&exposition::collect(&self.shared).families))
     }
 
     /// Returns [`Activator::exposition`] if request metrics are on.
     pub fn request_exposition(&self) -> Option<String> {
-        self.shared.observer.metrics().map(|metrics| observe::metrics::page(&metrics))
+        self.shared.observer.metrics().map(|metrics| request_telemetry::metrics::page(&metrics))
     }
 
     /// Updates the memory gauges. Load reports update them too, but connections use memory even while no load is

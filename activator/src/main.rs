@@ -18,7 +18,7 @@ use activator::{Activator, Sockets};
 use http_proxy::server::worker::Workers;
 use model::duration;
 use model::service::Holding;
-use observe::Sending;
+use request_telemetry::Sending;
 use runtime::config::env::help_or_version;
 use runtime::net::fds::{self, Budget};
 use runtime::shutdown::Shutdown;

@@ -10,7 +10,7 @@ use http::{Method, Request, Response, StatusCode};
 use http_proxy::body::Body;
 use http_proxy::server::side;
 use metrics_exporter_prometheus::PrometheusHandle;
-use observe::config::Metrics;
+use request_telemetry::config::Metrics;
 use runtime::critical;
 use runtime::shutdown::Shutdown;
 use runtime::telemetry::log_writer;

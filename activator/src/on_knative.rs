@@ -12,9 +12,9 @@ use kube_watch::knative::activator::Config;
 use kube_watch::knative::activator::settings::{self, Network};
 use kube_watch::knative::activator::start::{Platform, start};
 use model::compat::Compat;
-use observe::Component;
-use observe::request_log::Template;
 use policy::discovery::mesh::MeshMode;
+use request_telemetry::Component;
+use request_telemetry::request_log::Template;
 use runtime::config::env::Env;
 use runtime::critical;
 use std::collections::BTreeMap;
@@ -48,7 +48,7 @@ pub(crate) struct Connected {
     installation: Installation,
     tasks: JoinSet<()>,
     network: watch::Receiver<Network>,
-    observability: watch::Receiver<observe::Config>,
+    observability: watch::Receiver<request_telemetry::Config>,
 }
 
 /// Connects to the API server, and reads the config maps into `settings`. Environment variables take precedence over
@@ -73,13 +73,13 @@ pub(crate) async fn connect(options: Options, settings: &mut Settings) -> Result
 }
 
 /// Parses the data of `config-observability`, or `OBSERVABILITY_CONFIG` if that is set.
-fn parse_observability(data: &BTreeMap<String, String>) -> Result<observe::Config, String> {
+fn parse_observability(data: &BTreeMap<String, String>) -> Result<request_telemetry::Config, String> {
     let json = match non_empty_variable("OBSERVABILITY_CONFIG") {
         Some(json) => json,
         None => settings::observability(data)?,
     };
-    let config =
-        observe::Config::parse(Component::Activator, &json, non_empty_variable).map_err(|errors| errors.join("; "))?;
+    let config = request_telemetry::Config::parse(Component::Activator, &json, non_empty_variable)
+        .map_err(|errors| errors.join("; "))?;
     // An invalid template makes the whole config invalid.
     compile_request_log(&config)?;
     Ok(config)
@@ -90,7 +90,7 @@ fn non_empty_variable(name: &str) -> Option<String> {
 }
 
 /// Returns the request log's template and whether probes are logged, or `None` if the request log is off.
-fn compile_request_log(config: &observe::Config) -> Result<Option<(Template, bool)>, String> {
+fn compile_request_log(config: &request_telemetry::Config) -> Result<Option<(Template, bool)>, String> {
     let Some(log) = &config.request_log else { return Ok(None) };
     match Template::compile(&log.template) {
         Ok(template) => Ok(Some((template, log.probes))),
@@ -155,7 +155,7 @@ async fn follow_config_maps(
     settings: Settings,
     activator: Activator,
     mut network: watch::Receiver<Network>,
-    mut observability: watch::Receiver<observe::Config>,
+    mut observability: watch::Receiver<request_telemetry::Config>,
 ) {
     let initial = &settings.observe;
     let initial_mesh = network.borrow().mesh;

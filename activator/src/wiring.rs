@@ -7,7 +7,7 @@ use activator::stats::websocket::{self, Reach};
 use futures::future::BoxFuture;
 use http_proxy::server::serve::Port;
 use model::service::Snapshot;
-use observe::{Component, Setup};
+use request_telemetry::{Component, Setup};
 use runtime::critical;
 use runtime::net::listen::listen;
 use runtime::shutdown::Shutdown;

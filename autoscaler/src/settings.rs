@@ -39,7 +39,7 @@ pub(crate) enum Action {
 pub(crate) enum Platform {
     Files(crate::on_files::Options),
     #[cfg(feature = "kube")]
-    Kubernetes(Box<kube_state::config::Config>),
+    Kubernetes(Box<kube_checks::config::Config>),
     #[cfg(feature = "kube")]
     Knative(crate::on_knative::Options),
 }

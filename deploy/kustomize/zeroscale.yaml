@@ -176,7 +176,7 @@ metadata:
 ---
 # Source: zeroscale/templates/crd.yaml
 # 
-# Generated from crates/kube-api/src/resource by: UPDATE_GENERATED=1 cargo test --test crd
+# Generated from crates/kube/kube-api/src/resource by: UPDATE_GENERATED=1 cargo test --test crd
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:

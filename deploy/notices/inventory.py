@@ -117,7 +117,7 @@ def standard_library() -> Part:
 
 def scripts() -> list[Part]:
     """The npm packages that are bundled into the dashboard's page."""
-    dashboard = SOURCE / "crates/dashboard"
+    dashboard = SOURCE / "crates/tools/dashboard"
     locked = json.loads((dashboard / "web/package-lock.json").read_text())["packages"]
     parts = []
     for path, package in locked.items():

@@ -105,7 +105,7 @@ fn check_snapshot_file(file: &Path) -> bool {
 
 #[cfg(feature = "kube")]
 async fn in_cluster(flags: &CheckFlags) -> anyhow::Result<ExitCode> {
-    use kube_state::dry_run::{self, Question};
+    use kube_checks::dry_run::{self, Question};
 
     let files = &flags.up.files;
     let objects = if files.is_empty() { None } else { Some(crate::inject::read_all(files)?) };

@@ -58,7 +58,7 @@ pub(crate) fn check(paths: &[PathBuf], redirects_to_https: bool) -> Option<ExitC
         return Some(ExitCode::FAILURE);
     }
 
-    let mut report = kube_state::dry_run::offline::check(objects);
+    let mut report = kube_checks::dry_run::offline::check(objects);
     report.text += &skipped(objects);
     for file in &input.skipped_files {
         let line = format!("Skipped: {}, which holds no Kubernetes objects", file.display());

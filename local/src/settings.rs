@@ -73,7 +73,7 @@ pub(crate) struct Settings {
     pub(crate) workers: usize,
     pub(crate) metrics_listen: Option<SocketAddr>,
     pub(crate) access_log: bool,
-    pub(crate) observe: observe::Config,
+    pub(crate) observe: request_telemetry::Config,
 }
 
 impl Settings {
@@ -107,7 +107,7 @@ impl Settings {
             workers: flags.workers.unwrap_or(cores.min(4)),
             metrics_listen: flags.metrics_listen,
             access_log: flags.access_log,
-            observe: observe::Config::default(),
+            observe: request_telemetry::Config::default(),
         }
     }
 }

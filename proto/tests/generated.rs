@@ -38,7 +38,7 @@ fn messages_are_current() {
 #[test]
 fn server_is_current() {
     let builder = messages().build_server(true).extern_path(".zeroscale.v1", "::proto::readiness");
-    check(builder, READINESS, "../crates/kube-watch/src/generated/readiness.rs");
+    check(builder, READINESS, "../crates/kube/kube-watch/src/generated/readiness.rs");
 }
 
 #[test]
@@ -54,5 +54,5 @@ fn client_is_current() {
 fn external_scaler_is_current() {
     let builder =
         messages().build_client(true).build_server(true).extern_path(".externalscaler", "::proto::externalscaler");
-    check(builder, EXTERNAL_SCALER, "../crates/triggers/src/generated/externalscaler.rs");
+    check(builder, EXTERNAL_SCALER, "../crates/platform/triggers/src/generated/externalscaler.rs");
 }

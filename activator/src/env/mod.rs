@@ -15,10 +15,10 @@ use http_proxy::net::tls;
 use http_proxy::server::client_timeouts::ClientTimeouts;
 use model::compat::Compat;
 use model::duration;
-use observe::config::{Metrics, Rules, Tracing};
-use observe::{Component, Identity};
 use policy::discovery::mesh::MeshMode;
 use policy::discovery::probing;
+use request_telemetry::config::{Metrics, Rules, Tracing};
+use request_telemetry::{Component, Identity};
 use runtime::config::env::Env;
 use runtime::config::flags::{AUTOSCALER, METRICS_LISTEN};
 use runtime::telemetry::Format;
@@ -63,7 +63,7 @@ pub struct Settings {
     /// The namespace, name and address used in telemetry.
     pub identity: Identity,
     /// The settings of request metrics, traces and logs.
-    pub observe: observe::Config,
+    pub observe: request_telemetry::Config,
     pub ports: Ports,
     /// The value of `--metrics-listen`, which overrides the other settings of that port.
     pub metrics_address: Option<SocketAddr>,
@@ -215,7 +215,7 @@ fn read_limits(env: &mut Env, config: &mut Config) {
 }
 
 /// Reads the telemetry settings. `ZEROSCALE_TRACE_CONTEXT=continue` continues traces even when no spans are exported.
-fn read_observability(env: &mut Env, compat: Compat) -> observe::Config {
+fn read_observability(env: &mut Env, compat: Compat) -> request_telemetry::Config {
     let continues_traces = env.own("ZEROSCALE_TRACE_CONTEXT", |text| match text {
         "pass" => Ok(false),
         "continue" => Ok(true),
@@ -227,8 +227,13 @@ fn read_observability(env: &mut Env, compat: Compat) -> observe::Config {
         env.set("METRICS_PROMETHEUS_PORT", STANDALONE_METRICS_PORT.to_string());
     }
     // In Knative's Deployment, the program reads these settings again under Knative's rules.
-    let mut config =
-        observe::Config::read(Component::Activator, &env.text("OBSERVABILITY_CONFIG"), env, compat, Rules::Own);
+    let mut config = request_telemetry::Config::read(
+        Component::Activator,
+        &env.text("OBSERVABILITY_CONFIG"),
+        env,
+        compat,
+        Rules::Own,
+    );
     if continues_traces == Some(true) && config.tracing == Tracing::Off {
         config.tracing = Tracing::Unrecorded;
     }
@@ -237,7 +242,7 @@ fn read_observability(env: &mut Env, compat: Compat) -> observe::Config {
 
 /// Reads the ports, and reports an error for two ports with the same number. If the metrics port is one of the two,
 /// it stays closed instead, and `observe` gets a notice and loses its Prometheus exporter.
-fn read_ports(env: &mut Env, compat: Compat, observe: &mut observe::Config) -> Ports {
+fn read_ports(env: &mut Env, compat: Compat, observe: &mut request_telemetry::Config) -> Ports {
     // Knative opens the metrics port only if a ConfigMap enables it.
     let default_metrics_port = match compat {
         Compat::Strict => None,
@@ -277,7 +282,7 @@ fn read_ports(env: &mut Env, compat: Compat, observe: &mut observe::Config) -> P
 }
 
 /// Returns the metrics port that the user has set. An invalid value only adds a notice to `observe`.
-fn read_metrics_port(env: &Env, observe: &mut observe::Config) -> Option<u16> {
+fn read_metrics_port(env: &Env, observe: &mut request_telemetry::Config) -> Option<u16> {
     // With Prometheus as the exporter, `observe` has read `METRICS_PROMETHEUS_PORT` already.
     if let Metrics::Prometheus(listener) = &observe.metrics {
         return Some(listener.port);

@@ -20,8 +20,8 @@ use http_proxy::message::upgrade::decline_http2;
 use http_proxy::message::{grpc_status, headers, scrape};
 use http_proxy::server::downstream::Downstream;
 use http_proxy::server::refusal::Refusal;
-use observe::Arrival;
-use observe::RequestTelemetry;
+use request_telemetry::Arrival;
+use request_telemetry::RequestTelemetry;
 use std::sync::Arc;
 use tokio::time::Instant;
 

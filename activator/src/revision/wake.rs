@@ -8,7 +8,7 @@ use crate::revision::Revision;
 use http_proxy::message::fields::Fields;
 use http_proxy::message::headers;
 use model::revision::RevisionId;
-use observe::RequestTelemetry;
+use request_telemetry::RequestTelemetry;
 use runtime::clock;
 use std::fmt::Write;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -4,8 +4,8 @@ use crate::cli::Cli;
 use crate::settings::Settings;
 use clap::CommandFactory;
 use model::compat::Compat;
-use observe::Component;
-use observe::config::{Metrics, Rules};
+use request_telemetry::Component;
+use request_telemetry::config::{Metrics, Rules};
 use runtime::config::env::Env;
 use runtime::config::flags::{ACCESS_LOG, Flag, LISTEN, LOG_FORMAT, LOG_LEVEL};
 
@@ -20,7 +20,8 @@ pub(crate) fn apply(command: &str, env: &mut Env, settings: &mut Settings) {
     env.start_by_hand(&[]);
     settings.access_log |= ACCESS_LOG.read_switch(env);
     let json = env.text("OBSERVABILITY_CONFIG");
-    settings.observe = observe::Config::read(Component::Activator, &json, env, Compat::Better, Rules::BesideApps);
+    settings.observe =
+        request_telemetry::Config::read(Component::Activator, &json, env, Compat::Better, Rules::BesideApps);
     if let Some(address) = settings.metrics_listen {
         settings.observe.serve_metrics_at(address);
     } else if matches!(settings.observe.metrics, Metrics::Prometheus(_)) {

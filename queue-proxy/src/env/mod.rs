@@ -23,8 +23,8 @@ use http_proxy::server::client_timeouts::ClientTimeouts;
 use model::compat::Compat;
 use model::revision::{NO_LIMIT, RevisionId, Timeouts};
 use model::service::DEFAULT_REQUEST_TIMEOUT;
-use observe::Identity;
 use policy::sidecar::drain::Rules;
+use request_telemetry::Identity;
 use runtime::config::env::Env;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::Path;
@@ -46,7 +46,7 @@ pub struct Settings {
     /// The pod and revision names, for telemetry.
     pub identity: Identity,
     /// Request metrics, traces and logs.
-    pub observe: observe::Config,
+    pub observe: request_telemetry::Config,
     pub log: Log,
 }
 
@@ -266,7 +266,7 @@ fn read_readiness(env: &mut Env, app: SocketAddr, compat: Compat) -> Readiness {
     let detect_http2 = env.flag("ENABLE_HTTP2_AUTO_DETECTION");
     let json = env.text("SERVING_READINESS_PROBE");
     if env.is_by_hand() {
-        for warning in observe::config::unused_keys("SERVING_READINESS_PROBE", &json, Readiness::KEYS) {
+        for warning in request_telemetry::config::unused_keys("SERVING_READINESS_PROBE", &json, Readiness::KEYS) {
             env.warn(warning);
         }
     }

@@ -2,7 +2,7 @@
 
 use crate::readiness::Target;
 use model::compat::Compat;
-use observe::config::Metrics;
+use request_telemetry::config::Metrics;
 use runtime::config::env::Env;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
@@ -96,7 +96,12 @@ pub(super) fn reject_clashes(env: &mut Env, ports: &Ports, has_tls: bool, app: S
 }
 
 /// Turns the Prometheus listener off if it would take the port of the app or of another listener.
-pub(super) fn disable_clashing_metrics(observe: &mut observe::Config, ports: &Ports, has_tls: bool, app: SocketAddr) {
+pub(super) fn disable_clashing_metrics(
+    observe: &mut request_telemetry::Config,
+    ports: &Ports,
+    has_tls: bool,
+    app: SocketAddr,
+) {
     let Metrics::Prometheus(prometheus) = &observe.metrics else { return };
     let address = SocketAddr::new(prometheus.host.parse().unwrap_or(ports.bind), prometheus.port);
     let app = Listener { variable: "USER_PORT", address: app };

@@ -3,8 +3,8 @@
 use super::{Log, is_injected, legacy};
 use crate::process_log::{self, Level};
 use model::compat::Compat;
-use observe::Component;
-use observe::config::{Metrics, RequestLog, Rules, unused_keys};
+use request_telemetry::Component;
+use request_telemetry::config::{Metrics, RequestLog, Rules, unused_keys};
 use runtime::config::env::Env;
 use runtime::config::flags::{ACCESS_LOG, LOG_FORMAT, LOG_LEVEL, METRICS_LISTEN};
 use serde_json::{Map, Value};
@@ -44,7 +44,7 @@ pub(super) fn read_log(env: &mut Env) -> Log {
     log
 }
 
-pub(super) fn read_observability(env: &mut Env, compat: Compat) -> observe::Config {
+pub(super) fn read_observability(env: &mut Env, compat: Compat) -> request_telemetry::Config {
     let mut notices = Vec::new();
     let text = if legacy::is_legacy_controller(env) {
         legacy::observability_config(env, &mut notices)
@@ -58,7 +58,7 @@ pub(super) fn read_observability(env: &mut Env, compat: Compat) -> observe::Conf
         ));
     }
     let rules = if env.is_by_hand() || is_injected(env) { Rules::Own } else { Rules::Knative };
-    let mut config = observe::Config::read(Component::Sidecar, &text, env, compat, rules);
+    let mut config = request_telemetry::Config::read(Component::Sidecar, &text, env, compat, rules);
     config.notices.append(&mut notices);
     if ACCESS_LOG.read_switch(env) && config.request_log.is_none() {
         config.request_log = Some(RequestLog { template: ACCESS_LOG_TEMPLATE.to_owned(), probes: false });

@@ -2,7 +2,7 @@
 
 use http_proxy::body::Body;
 use http_proxy::server::side;
-use observe::metrics::{self, Metrics};
+use request_telemetry::metrics::{self, Metrics};
 use runtime::shutdown::Shutdown;
 use std::sync::Arc;
 use tokio::net::TcpListener;

@@ -6,7 +6,7 @@
 
 use super::config::{Config, Level, LevelFormat, TimeFormat};
 use model::moment::Moment;
-use observe::{Identity, go_text, go_time};
+use request_telemetry::{Identity, go_text, go_time};
 use std::fmt::Write;
 
 /// The line format, with the constant fields rendered once.

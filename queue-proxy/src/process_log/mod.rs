@@ -13,9 +13,9 @@ mod tests;
 use config::Config;
 use events::Events;
 use line::Format;
-use observe::Identity;
 #[cfg(test)]
 use parking_lot::Mutex;
+use request_telemetry::Identity;
 use runtime::clock;
 use runtime::telemetry::log_writer::{self, LogWriter};
 use std::fs::OpenOptions;

@@ -31,8 +31,8 @@ use http_proxy::message::request::RequestHead;
 use http_proxy::server::downstream::Downstream;
 use http_proxy::server::handled::Handled;
 use http_proxy::server::refusal::{self, Refusal};
-use observe::End;
 use reject::Rejection;
+use request_telemetry::End;
 use std::future::Future;
 use std::sync::Arc;
 

@@ -21,7 +21,7 @@ use http_proxy::message::{headers, scrape};
 use http_proxy::protocol::h1::{Interim, OnUpgrade};
 use http_proxy::server::downstream::Downstream;
 use model::compat::Compat;
-use observe::Arrival;
+use request_telemetry::Arrival;
 use runtime::clock;
 use std::net::IpAddr;
 use std::sync::Arc;

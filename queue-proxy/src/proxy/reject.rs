@@ -10,7 +10,7 @@ use http_proxy::message::headers;
 use http_proxy::message::reason_code::ReasonCode;
 use http_proxy::message::response::Reply;
 use http_proxy::server::refusal::{self, Refusal};
-use observe::End;
+use request_telemetry::End;
 
 /// Why a request gets no response from the app.
 pub(super) enum Rejection {

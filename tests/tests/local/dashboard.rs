@@ -13,14 +13,14 @@ use tests::support::*;
 /// A viewer keeps its place for 5 s after its last request, by a clock that counts milliseconds.
 const LEASE: Duration = Duration::from_millis(4990);
 
-/// Runs one of the Playwright scripts in `crates/dashboard/web/test/`.
+/// Runs one of the Playwright scripts in `crates/tools/dashboard/web/test/`.
 fn in_chromium(script: &str) {
     let missing = ["chromium", "npm"].into_iter().find(|name| Command::new(name).arg("--version").output().is_err());
     if let Some(name) = missing {
         return tests::skip(&format!("{name} is not installed"));
     }
     let programs = [binaries::zeroscale().unwrap(), binaries::testapp().unwrap()];
-    let run = concat!(env!("CARGO_MANIFEST_DIR"), "/../crates/dashboard/web/run");
+    let run = concat!(env!("CARGO_MANIFEST_DIR"), "/../crates/tools/dashboard/web/run");
     // The output is not captured, so the measured times appear in CI's log.
     assert!(Command::new(run).args(["test", script]).args(programs).status().unwrap().success());
 }

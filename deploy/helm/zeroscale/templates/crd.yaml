@@ -1,5 +1,5 @@
 # {{ if and (include "zeroscale.enabled" .) (dig "crds" "install" true .Values.AsMap) }}
-# Generated from crates/kube-api/src/resource by: UPDATE_GENERATED=1 cargo test --test crd
+# Generated from crates/kube/kube-api/src/resource by: UPDATE_GENERATED=1 cargo test --test crd
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:

@@ -14,7 +14,7 @@ pub(super) fn run(arguments: Arguments, out: &mut dyn Write) -> Result<Tally, Fa
     let mut tally = Tally::default();
     for script in ["live", "scale"] {
         writeln!(out, "== {script}")?;
-        let mut command = Command::new(repository().join("crates/dashboard/web/run"));
+        let mut command = Command::new(repository().join("crates/tools/dashboard/web/run"));
         command.args(["test", script]).args([&zeroscale, &testapp]).arg("--goals");
         tally.count(command.status()?.success());
     }

@@ -40,7 +40,7 @@ fn assert_no_cycle<'a>(sources: &'a Sources, module: &str) {
 #[test]
 fn the_lower_layers_of_the_proxy_import_nothing_from_the_upper_ones() {
     let lower = ["scheduling", "config", "net", "admission", "message"];
-    let sources = Sources::read("crates/http-proxy");
+    let sources = Sources::read("crates/proxy/http-proxy");
     assert_layered(&sources, "http_proxy", &lower, &["body", "protocol", "client", "server"]);
     assert_layered(&sources, "http_proxy", &["client"], &["server"]);
 }

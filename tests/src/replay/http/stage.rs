@@ -10,8 +10,8 @@ use http_proxy::message::trust::Trust;
 use model::compat::Compat;
 use model::revision::{RevisionId, Timeouts};
 use model::service::{Routes, ServiceSpec, Snapshot};
-use observe::{Component, Identity, Observer, Setup};
 use policy::discovery::mesh::MeshMode;
+use request_telemetry::{Component, Identity, Observer, Setup};
 use runtime::net::fds::Budget;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -216,7 +216,10 @@ fn configure(config: &mut Config, row: &Row, mode: Compat) {
     cluster.probing.mesh = if mode == Compat::Strict { MeshMode::Disabled } else { MeshMode::Auto };
     config.cluster = Some(cluster);
     if row.tracing != "none" {
-        let observe = observe::Config { tracing: observe::config::Tracing::Unrecorded, ..observe::Config::default() };
+        let observe = request_telemetry::Config {
+            tracing: request_telemetry::config::Tracing::Unrecorded,
+            ..request_telemetry::Config::default()
+        };
         let who = Identity::default();
         let setup = Setup { component: Component::Activator, who, compat: mode, app: None };
         config.observer = Observer::start(observe, setup).0;

@@ -8,9 +8,9 @@ use crate::support::{
 };
 use http_proxy::message::trust::Trust;
 use http_proxy::server::worker::Worker;
-use observe::Observer;
 use proto::stats::Stat;
 use queue_proxy::{Config, Links, Sockets};
+use request_telemetry::Observer;
 use runtime::net::fds::Budget;
 use runtime::shutdown::Shutdown;
 use runtime::telemetry::stats::{self, StatSource};

@@ -36,7 +36,7 @@ async fn lines_with(sidecar: &SidecarProcess, text: &str, count: usize) -> Vec<S
 
 #[tokio::test]
 async fn log_lines_are_equal_even_for_headers_that_the_proxy_rewrites() {
-    let default = observe::request_log::DEFAULT_TEMPLATE.replace("{{.Response.Latency}}", "");
+    let default = request_telemetry::request_log::DEFAULT_TEMPLATE.replace("{{.Response.Latency}}", "");
     for (header, shown) in [("X-Tag", "[1 2]"), ("X-Forwarded-For", "[192.0.2.7]"), ("K-Original-Host", "[shop]")] {
         let template =
             default.clone() + &r#"{{.Request.Host}} {{.Request.Header.Values "NAME"}}"#.replace("NAME", header);

@@ -1,6 +1,6 @@
 //! Metrics, traces and the request log of the real binary.
 
-use observe::{Component, Sending, Setup};
+use request_telemetry::{Component, Sending, Setup};
 use runtime::config::env::Env;
 use std::net::TcpListener;
 use std::time::Duration;

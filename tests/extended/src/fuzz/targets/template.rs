@@ -6,8 +6,8 @@ use super::super::words::{about, must, one, seen};
 use http::{HeaderName, HeaderValue, Request};
 use http_proxy::message::request::RequestHead;
 use model::compat::Compat;
-use observe::request_log::{DEFAULT_TEMPLATE, Template};
-use observe::{Arrival, Identity};
+use request_telemetry::request_log::{DEFAULT_TEMPLATE, Template};
+use request_telemetry::{Arrival, Identity};
 use std::net::SocketAddr;
 use tests::support::draw::Draw;
 

@@ -85,7 +85,7 @@ fn variables() {
 fn the_proxies_list_every_variable_of_ours_that_they_read() {
     for program in ["activator", "queue-proxy"] {
         let help = read(&format!("{program}/src/help.txt"));
-        let variables = source::variables(&[&format!("{program}/src"), "crates/http-proxy/src"]);
+        let variables = source::variables(&[&format!("{program}/src"), "crates/proxy/http-proxy/src"]);
         assert!(variables.contains("ZEROSCALE_BODY_TIMEOUT") && variables.contains("ZEROSCALE_BIND"), "{variables:?}");
         for variable in variables {
             assert!(help.contains(&format!("  {variable}\n")), "{program} --help lacks {variable}");
@@ -100,8 +100,8 @@ fn metrics() {
 
 #[test]
 fn conditions() {
-    let of_services = source::reasons("crates/kube-api/src/resource/condition.rs", "##");
-    let of_routes = source::reasons("crates/kube-ingress/src/problem.rs", "###");
+    let of_services = source::reasons("crates/kube/kube-api/src/resource/condition.rs", "##");
+    let of_routes = source::reasons("crates/kube/kube-ingress/src/problem.rs", "###");
     check("docs/reference/conditions.md", "reasons", &format!("{of_services}## Reasons of routes\n\n{of_routes}"));
 }
 

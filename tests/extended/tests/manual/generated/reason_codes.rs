@@ -6,7 +6,7 @@ use crate::read;
 use http_proxy::message::reason_code::{ReasonCode, ReasonKind};
 use regex::Regex;
 
-const SOURCE: &str = "crates/http-proxy/src/message/reason_code.rs";
+const SOURCE: &str = "crates/proxy/http-proxy/src/message/reason_code.rs";
 
 fn comment(code: ReasonCode) -> Comment {
     let row = Regex::new(&format!(r#"(?m)((?:^ +///.*\n)+) +[A-Za-z]+ = "{code}","#)).unwrap();
