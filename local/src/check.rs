@@ -75,9 +75,7 @@ fn is_snapshot_file(file: &Path) -> bool {
     if !file.is_file() {
         return false;
     }
-    let Ok(text) =
-        input::file::read(file, snapshot_file::check::MIB_MAX).and_then(|bytes| input::file::unicode(&bytes))
-    else {
+    let Ok(text) = input::read_text(file, snapshot_file::check::MIB_MAX) else {
         return false;
     };
     if !text.contains("revisions") && !text.contains("routes") {

@@ -174,6 +174,5 @@ fn text_of(file: &Path) -> String {
     if !file.is_file() {
         return String::new();
     }
-    let bytes = input::file::read(file, FILE_MIB_MAX).unwrap_or_default();
-    input::file::unicode(&bytes).unwrap_or_else(|_| String::from_utf8_lossy(&bytes).into_owned())
+    input::read_text(file, FILE_MIB_MAX).unwrap_or_default()
 }

@@ -101,7 +101,7 @@ fn all(given: &[PathBuf]) -> anyhow::Result<Vec<PathBuf>> {
 /// warning.
 fn read(path: &Path, mut take: impl FnMut(&[u8]) -> Result<(), Fault>) -> anyhow::Result<()> {
     let file = File::open(path).with_context(|| format!("cannot open {}", path.display()))?;
-    let mut lines = BufReader::new(file);
+    let mut lines = BufReader::new(input::decode_stream(file));
     let mut line = Vec::new();
     let mut empty = true;
     for number in 1_u64.. {
@@ -118,11 +118,8 @@ fn read(path: &Path, mut take: impl FnMut(&[u8]) -> Result<(), Fault>) -> anyhow
         if !terminated && length == LINE_MAX {
             bail!("{}:{number}: the line is longer than {LINE_MAX} bytes", path.display());
         }
-        if line.starts_with(b"\xff\xfe") || line.starts_with(b"\xfe\xff") {
-            bail!("{}: the file is UTF-16; save it as UTF-8", path.display());
-        }
-        // Editors add a byte order mark and blank lines, and remove the last newline.
-        let line = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&line).trim_ascii_end();
+        // Editors add blank lines, and remove the last newline.
+        let line = line.trim_ascii_end();
         if line.is_empty() {
             continue;
         }

@@ -1,6 +1,6 @@
 //! `zeroscale inject`: what the webhook does, without a cluster.
 
-use anyhow::{Context, ensure};
+use anyhow::Context;
 use clap::Args;
 use input::dialect::Expansion;
 use kube_api::inject::{Injector, manifests};
@@ -69,9 +69,5 @@ pub(crate) fn read(file: &Path, expansion: &mut Expansion) -> anyhow::Result<Vec
 fn read_bytes(file: &Path) -> anyhow::Result<Vec<u8>> {
     let source: Box<dyn Read> =
         if file == "-" { Box::new(std::io::stdin()) } else { Box::new(std::fs::File::open(file)?) };
-    let mut limited = source.take((FILE_MIB_MAX << 20) + 1);
-    let mut bytes = Vec::new();
-    limited.read_to_end(&mut bytes)?;
-    ensure!(limited.limit() > 0, "larger than {FILE_MIB_MAX} MiB");
-    Ok(bytes)
+    input::read_bytes(source, FILE_MIB_MAX).map_err(anyhow::Error::msg)
 }

@@ -1,10 +1,9 @@
 //! TLS for KEDA's connections, with optional client certificates.
 
 use parking_lot::Mutex;
+use runtime::tls::client::certificates;
 use runtime::tls::pem::certified_key;
 use rustls::crypto::ring;
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::SingleCertAndKey;
 use rustls::{RootCertStore, ServerConfig};
@@ -87,14 +86,11 @@ impl TlsFiles {
 }
 
 fn roots(path: &Path) -> Result<RootCertStore, String> {
-    let pem = read(path)?;
-    let without_bom = pem.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&pem);
     let mut roots = RootCertStore::empty();
-    for certificate in CertificateDer::pem_slice_iter(without_bom) {
-        let certificate = certificate.map_err(|error| in_file(path, error))?;
+    for certificate in certificates(path)? {
         roots.add(certificate).map_err(|error| in_file(path, error))?;
     }
-    if roots.is_empty() { Err(in_file(path, "there is no PEM certificate in it")) } else { Ok(roots) }
+    Ok(roots)
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, String> {

@@ -5,14 +5,12 @@ use cronexpr::Crontab;
 use model::moment::Moment;
 use model::revision::RevisionId;
 use serde::{Deserialize, Serialize};
-use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
 
 const SCHEDULES_MAX: usize = 10_000;
-const BYTES_MAX: usize = 4 << 20;
+const MIB_MAX: u64 = 4;
 const HOUR_MILLIS: i64 = 3_600_000;
-const BYTE_ORDER_MARK: char = '\u{feff}';
 
 /// A minimum pod count that applies during recurring periods.
 #[derive(Clone, Debug)]
@@ -109,18 +107,10 @@ fn next_match(expression: &Crontab, millis: i64) -> Option<i64> {
 /// # Errors
 /// If the file cannot be read or a schedule is invalid.
 pub fn read(path: &Path) -> Result<Vec<Schedule>, String> {
-    let mut text = String::new();
-    std::fs::File::open(path)
-        .and_then(|file| file.take(BYTES_MAX as u64 + 1).read_to_string(&mut text))
-        .map_err(|error| format!("{}: {error}", path.display()))?;
-    parse(&text).map_err(|why| format!("{}: {why}", path.display()))
+    input::read_text(path, MIB_MAX).and_then(|text| parse(&text)).map_err(|why| format!("{}: {why}", path.display()))
 }
 
-fn parse(text: &str) -> Result<Vec<Schedule>, String> {
-    if text.len() > BYTES_MAX {
-        return Err(format!("the file is longer than {BYTES_MAX} bytes"));
-    }
-    let json = text.trim_start_matches(BYTE_ORDER_MARK);
+fn parse(json: &str) -> Result<Vec<Schedule>, String> {
     let File { schedules } = serde_json::from_str(json).map_err(|error| error.to_string())?;
     if schedules.len() > SCHEDULES_MAX {
         return Err(format!("there are more than {SCHEDULES_MAX} schedules"));

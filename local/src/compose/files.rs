@@ -80,7 +80,7 @@ fn read_all(paths: &[&Path]) -> Option<Declarations> {
     let mut all = Declarations::default();
     for path in paths {
         modified(path)?;
-        all.add(&input::file::unicode(&input::file::read(path, MIB_MAX).ok()?).ok()?)?;
+        all.add(&input::read_text(path, MIB_MAX).ok()?)?;
     }
     Some(all)
 }

@@ -55,7 +55,7 @@ fn of_context(folder: &Path, chosen: Option<String>) -> Result<String, String> {
 
 /// Null if the file cannot be read.
 fn read_json(path: &Path) -> Value {
-    input::file::read(path, 1).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default()
+    input::read_text(path, 1).ok().and_then(|text| serde_json::from_str(&text).ok()).unwrap_or_default()
 }
 
 /// A message for a failed connection.

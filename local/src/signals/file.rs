@@ -30,7 +30,7 @@ pub(crate) struct File {
 /// # Errors
 /// What is wrong, with the line and the field but never a value.
 pub(crate) fn read(path: &Path) -> Result<File, String> {
-    parse(&input::file::unicode(&input::file::read(path, MIB_MAX)?)?)
+    parse(&input::read_text(path, MIB_MAX)?)
 }
 
 fn parse(text: &str) -> Result<File, String> {

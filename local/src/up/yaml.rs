@@ -10,6 +10,8 @@ use input::dialect::Dialect;
 use input::error::Error;
 use input::yaml::Node;
 use serde_json::json;
+use std::borrow::Cow;
+use std::fs::File;
 use std::path::Path;
 
 const MIB_MAX: u64 = 4;
@@ -20,12 +22,12 @@ pub(super) fn bytes(path: &Path) -> Result<Vec<u8>, String> {
     if path.metadata().is_ok_and(|metadata| !metadata.is_file()) {
         return Err("it is not a regular file".into());
     }
-    input::file::read(path, MIB_MAX)
+    input::read_bytes(File::open(path).map_err(|error| error.to_string())?, MIB_MAX)
 }
 
-/// [`bytes()`] in any encoding of Unicode.
+/// [`bytes()`] as text.
 pub(super) fn text(path: &Path) -> Result<String, String> {
-    input::file::unicode(&bytes(path)?)
+    input::decode(&bytes(path)?).map(Cow::into_owned)
 }
 
 /// The text of a file, which is empty if it cannot be read, and its documents that are not empty. See

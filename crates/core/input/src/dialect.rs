@@ -67,9 +67,15 @@ pub enum Dialect {
     Kubeconfig,
 }
 
+/// Joining files with `cat` leaves each one's byte order mark at the start of a line.
+fn without_inner_marks(text: &str) -> String {
+    text.replace("\n\u{feff}", "\n")
+}
+
 impl Dialect {
     /// The documents that are not empty, with their scalars as they were written.
     pub fn trees(self, text: &str) -> Result<Vec<Node>, Error> {
+        let text = &without_inner_marks(text);
         let mut options = self.options();
         options.non_finite_float_policy = NonFiniteFloatPolicy::PassThrough;
         let mut documents: Vec<Node> = serde_saphyr::from_str_multiple_with_options(text, options)
@@ -81,6 +87,7 @@ impl Dialect {
     /// The documents that are not empty, with YAML's own types. `expansion` has that of the input's earlier files, and
     /// stays as it is after an error.
     pub fn values(self, text: &str, expansion: &mut Expansion) -> Result<Vec<Value>, Error> {
+        let text = &without_inner_marks(text);
         let mut total = Expansion { written_bytes: expansion.written_bytes + text.len(), ..*expansion };
         let mut documents = Vec::new();
         for document in serde_saphyr::read_with_options(&mut text.as_bytes(), self.options()) {

@@ -4,10 +4,10 @@ pub mod dialect;
 pub mod error;
 pub mod expand;
 pub mod field;
-pub mod file;
 pub mod message;
 pub mod shape;
-pub mod stream;
+mod text;
 pub mod yaml;
 
 pub use message::{closest, printable};
+pub use text::{decode, decode_stream, read_bytes, read_text};

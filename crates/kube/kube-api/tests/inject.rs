@@ -166,7 +166,9 @@ fn other_spellings_and_a_second_pass_give_the_same_result() {
     for text in [&expected, &windows, &list.to_string(), &format!("---\n# empty\n---\n{SAMPLE}\n---\n")] {
         assert_eq!(inject(text.as_bytes()).unwrap(), expected);
     }
-    assert_eq!(inject(&[windows.as_bytes(), b"# caf\xe9\r\n"].concat()).unwrap(), expected);
+    for start in [SAMPLE, &windows] {
+        assert!(inject(&[start.as_bytes(), b"# caf\xe9\r\n"].concat()).unwrap_err().contains("save it as UTF-8"));
+    }
     assert_eq!(inject(&windows.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>()).unwrap(), expected);
 }
 

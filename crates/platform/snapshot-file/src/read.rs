@@ -50,7 +50,7 @@ pub(super) fn ingress(text: &str) -> Result<Section, Fault> {
 
 /// The text of a file that is completely written.
 pub(super) fn text(path: &Path) -> Result<String, Fault> {
-    let text = input::file::read(path, MIB_MAX).and_then(|bytes| input::file::unicode(&bytes)).map_err(Fault::Bad)?;
+    let text = input::read_text(path, MIB_MAX).map_err(Fault::Bad)?;
     if text.trim().is_empty() {
         return Err(Fault::Unfinished("it is empty".to_owned()));
     }

@@ -6,7 +6,7 @@ use crate::model::{STEPS, Simulation};
 use crate::report::Report;
 use crate::scenario::document::{self, Document, Origin};
 use crate::scenario::{Scenario, manifest, scaling, values};
-use crate::text::{self, quote};
+use crate::text::quote;
 use input::printable;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -143,7 +143,8 @@ impl Source {
 /// Reads a scenario, or the settings of a service with notes on what the model lacks.
 fn settings(path: &Path, input: &Input) -> Result<(Document, Vec<String>), InputError> {
     let file = path.display().to_string();
-    let roots = document::trees(&file, &text::read(path, SCENARIO_MIB_MAX)?)?;
+    let text = input::read_text(path, SCENARIO_MIB_MAX).map_err(|error| format!("cannot read {file}: {error}"))?;
+    let roots = document::trees(&file, &text)?;
     if !manifest::is_manifest(path, &roots) {
         return Ok((Document::of(&file, roots)?, Vec::new()));
     }

@@ -1,17 +1,10 @@
-//! Reads input files, and formats values for messages.
+//! Formats values for messages.
 
-use input::{file, printable};
-use std::path::Path;
+use input::printable;
 use std::time::Duration;
 
 /// Characters of a user's value that a message shows.
 const QUOTED_MAX: usize = 60;
-
-/// Reads at most `mib_max` MiB of text in an encoding that editors and spreadsheets write.
-pub(crate) fn read(path: &Path, mib_max: u64) -> Result<String, String> {
-    let bytes = file::read(path, mib_max).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
-    file::spreadsheet(&bytes).map_err(|problem| format!("{}: {problem}", path.display()))
-}
 
 /// A user's value in backticks, shortened.
 pub(crate) fn quote(text: &str) -> String {

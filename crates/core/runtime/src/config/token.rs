@@ -11,7 +11,7 @@ use std::path::Path;
 pub fn headers(file: Option<&Path>) -> Result<Vec<(HeaderName, HeaderValue)>, String> {
     let Some(file) = file else { return Ok(Vec::new()) };
     let failed = |error: &dyn std::fmt::Display| format!("ZEROSCALE_TOKEN_FILE: {}: {error}", file.display());
-    let token = std::fs::read_to_string(file).map_err(|error| failed(&error))?;
+    let token = input::read_text(file, 1).map_err(|error| failed(&error))?;
     let value = HeaderValue::try_from(format!("Bearer {}", token.trim())).map_err(|error| failed(&error))?;
     Ok(vec![(AUTHORIZATION, value)])
 }

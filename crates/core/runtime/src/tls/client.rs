@@ -13,6 +13,9 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
+/// A bundle of all public authorities has a quarter of a MiB.
+const PEM_MIB_MAX: u64 = 16;
+
 /// A connection with or without TLS.
 pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 
@@ -66,7 +69,8 @@ impl Connector {
         };
         let mut config = match &self.identity {
             Some((chain, file)) => {
-                let key = PrivateKeyDer::from_pem_file(file).map_err(|error| in_file(file, error))?;
+                let key =
+                    PrivateKeyDer::from_pem_slice(read_pem(file)?.as_bytes()).map_err(|error| in_file(file, error))?;
                 builder.with_client_cert_resolver(
                     identity(certificates(chain)?, key).map_err(|error| in_file(chain, error))?,
                 )
@@ -146,10 +150,18 @@ pub(super) fn roots(certificates: Vec<CertificateDer<'static>>) -> RootCertStore
     store
 }
 
-fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
-    let all: Vec<_> =
-        CertificateDer::pem_file_iter(file).and_then(Iterator::collect).map_err(|error| in_file(file, error))?;
+/// Reads the certificates of a PEM file.
+///
+/// # Errors
+/// The file's name, and why it has none.
+pub fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
+    let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(read_pem(file)?.as_bytes()).collect();
+    let all = all.map_err(|error| in_file(file, error))?;
     if all.is_empty() { Err(in_file(file, "no PEM certificate found")) } else { Ok(all) }
+}
+
+fn read_pem(file: &Path) -> Result<String, String> {
+    input::read_text(file, PEM_MIB_MAX).map_err(|error| in_file(file, error))
 }
 
 fn in_file(file: &Path, error: impl std::fmt::Display) -> String {

@@ -5,6 +5,7 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 use rustls::{Error, InconsistentKeys};
+use std::borrow::Cow;
 use std::sync::Arc;
 
 const SUPPORTED: &str = "use RSA of 2048 to 4096 bits, ECDSA P-256 or P-384, or Ed25519";
@@ -14,7 +15,9 @@ const SUPPORTED: &str = "use RSA of 2048 to 4096 bits, ECDSA P-256 or P-384, or 
 /// # Errors
 /// When either cannot be parsed, or they do not belong together.
 pub fn certified_key(chain: &[u8], key: &[u8]) -> Result<Arc<CertifiedKey>, String> {
-    let [chain, key] = [chain, key].map(|pem| pem.strip_prefix("\u{feff}".as_bytes()).unwrap_or(pem));
+    let chain_text = text(chain).map_err(|cause| format!("there is no certificate in its file: {cause}"))?;
+    let key_text = text(key).map_err(|cause| format!("the key cannot be read: {cause}"))?;
+    let (chain, key) = (chain_text.as_bytes(), key_text.as_bytes());
     let parts = [("certificate", chain), ("key", key)];
     if let Some((part, _)) = parts.into_iter().find(|(_, pem)| pem.trim_ascii().is_empty()) {
         return Err(format!("there is no {part}: it is empty, missing or unreadable"));
@@ -44,6 +47,20 @@ pub fn certified_key(chain: &[u8], key: &[u8]) -> Result<Arc<CertifiedKey>, Stri
         Err(error) => return Err(format!("the certificate cannot be read: it is not valid X.509 version 3 ({error})")),
     };
     Err(format!("certificate and key do not make a pair: {cause}"))
+}
+
+/// Decodes a PEM file. The error says what it is instead.
+fn text(file: &[u8]) -> Result<Cow<'_, str>, String> {
+    input::decode(file).map_err(|error| match file {
+        // A DER sequence, which in PKCS#12 begins with the version 3.
+        [0x30, 0x82, _, _, 2, 1, 3, ..] | [0x30, 0x80, 2, 1, 3, ..] => {
+            "it is PKCS#12, not PEM; convert it with `openssl pkcs12 -nodes -in FILE`".to_owned()
+        }
+        [0x30, 0x81 | 0x82, ..] | [0x30, _, 2, 1, ..] => {
+            "it is DER, not PEM; convert it with openssl's `-inform DER`".to_owned()
+        }
+        _ => error,
+    })
 }
 
 /// The DNS names among the subject alternative names of the pair's own certificate.
@@ -88,18 +105,14 @@ fn instead_of_key(file: &[u8]) -> String {
     }
 }
 
-/// Why a file has no PEM section that can be used.
+/// Why a text has no PEM section that can be used.
 fn encoding(file: &[u8]) -> &'static str {
-    match file {
-        // A DER sequence, which in PKCS#12 begins with the version 3.
-        [0x30, 0x82, _, _, 2, 1, 3, ..] | [0x30, 0x80, 2, 1, 3, ..] => {
-            "it is PKCS#12, not PEM; convert it with `openssl pkcs12 -nodes -in FILE`"
-        }
-        [0x30, 0x81 | 0x82, ..] | [0x30, _, 2, 1, ..] => "it is DER, not PEM; convert it with openssl's `-inform DER`",
-        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => "it is UTF-16; save it as UTF-8",
-        _ if file.starts_with(b"LS0tLS1CRUdJTi") => "it is PEM that was encoded in base64 once more",
-        _ if has(file, "-----BEGIN ") => "its PEM is damaged, cut short or of another type",
-        _ => "it is not PEM",
+    if file.starts_with(b"LS0tLS1CRUdJTi") {
+        "it is PEM that was encoded in base64 once more"
+    } else if has(file, "-----BEGIN ") {
+        "its PEM is damaged, cut short or of another type"
+    } else {
+        "it is not PEM"
     }
 }
 
@@ -146,6 +159,9 @@ mod tests {
         }
         assert!(error(key.as_bytes(), chain.as_bytes()).contains("swapped"));
         let both = key + &chain;
+        let marked = format!("\u{feff}{}", both.replace('\n', "\r\n"));
+        let utf16 = Vec::from_iter(marked.encode_utf16().flat_map(u16::to_le_bytes));
+        certified_key(marked.as_bytes(), &utf16).unwrap();
         assert_eq!(dns_names(&certified_key(both.as_bytes(), both.as_bytes()).unwrap()), ["a.example"]);
     }
 }

@@ -155,5 +155,6 @@ fn pem(user: &Value, field: &str) -> Result<Option<Vec<u8>>, String> {
         let data = data.replace(char::is_whitespace, "");
         return BASE64_STANDARD.decode(data).map(Some).map_err(|_| format!("{field}-data: it is not base64"));
     }
-    text(field).map(|path| std::fs::read(path).map_err(|error| format!("{field}: {path}: {error}"))).transpose()
+    let read = |path: &str| input::read_text(path.as_ref(), 1).map_err(|error| format!("{field}: {path}: {error}"));
+    text(field).map(|path| read(path).map(String::into_bytes)).transpose()
 }

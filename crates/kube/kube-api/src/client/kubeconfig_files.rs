@@ -24,7 +24,7 @@ pub(super) fn read_all() -> Result<Kubeconfig, String> {
 }
 
 fn add_file(mut merged: Kubeconfig, path: &Path) -> Result<Kubeconfig, String> {
-    let text = input::file::unicode(&input::file::read(path, FILE_MIB_MAX)?)?;
+    let text = input::read_text(path, FILE_MIB_MAX)?;
     for document in Dialect::Kubeconfig.values(&text, &mut Expansion::default())? {
         let next = decode(document, path.parent().unwrap_or(path))?;
         merged = merged.merge(next).map_err(|error| error.to_string())?;
@@ -94,7 +94,7 @@ fn resolve_paths(fields: &mut Fields, keys: &[&str], folder: &Path) {
 
 /// Trims the user's token. As in kubectl, a `tokenFile` goes before a `token`.
 pub(super) fn prepare_token(user: &mut kube::config::AuthInfo) -> Result<(), String> {
-    let of_file = user.token_file.as_ref().and_then(|path| std::fs::read_to_string(path).ok());
+    let of_file = user.token_file.as_ref().and_then(|path| input::read_text(path.as_ref(), FILE_MIB_MAX).ok());
     // kube reads the file again as the token rotates, but would not trim it.
     if of_file.as_ref().is_some_and(|token| token.trim() == token && HeaderValue::from_str(token).is_ok()) {
         user.token = None;

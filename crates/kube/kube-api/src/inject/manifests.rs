@@ -45,9 +45,7 @@ pub fn parse(bytes: &[u8]) -> Result<Vec<Value>, String> {
 
 /// [`parse`] for one of an input's files, which share `expansion`.
 pub fn parse_next(bytes: &[u8], expansion: &mut Expansion) -> Result<Vec<Value>, String> {
-    // After a UTF-8 byte order mark, invalid bytes have always been replaced and not refused.
-    let replaced = bytes.strip_prefix(b"\xef\xbb\xbf").map(String::from_utf8_lossy);
-    let text = input::file::unicode(replaced.as_deref().map_or(bytes, str::as_bytes))?;
+    let text = input::decode(bytes)?;
     // kubectl also takes, and prints, JSON objects that follow each other without `---`.
     let as_json = || serde_json::Deserializer::from_str(&text).into_iter().collect::<Result<Vec<Value>, _>>();
     let documents = Dialect::Kubectl

@@ -65,7 +65,7 @@ impl UserFiles {
         let mut new = BTreeMap::new();
         for path in paths {
             let whole = folder.join(&path);
-            let read = move || Users::parse(&input::file::unicode(&input::file::read(&whole, USERS_MIB_MAX)?)?);
+            let read = move || Users::parse(&input::read_text(&whole, USERS_MIB_MAX)?);
             let users = tokio::task::spawn_blocking(read).await.unwrap_or_else(|error| Err(error.to_string()));
             let users = users.map(Arc::new);
             if let Err(error) = &users

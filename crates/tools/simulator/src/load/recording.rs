@@ -101,12 +101,12 @@ fn files(path: &Path) -> Result<Vec<PathBuf>, String> {
 impl Reader {
     fn file(&mut self, path: &Path) -> Result<(), String> {
         let unreadable = |error| format!("cannot read {}: {error}", path.display());
-        let mut file = BufReader::new(File::open(path).map_err(unreadable)?);
+        let mut file = BufReader::new(input::decode_stream(File::open(path).map_err(unreadable)?));
         let mut line = String::new();
         for number in 1_u64.. {
             line.clear();
             let length = (&mut file).take(LINE_MAX as u64).read_line(&mut line).map_err(unreadable)?;
-            let result = match serde_json::from_str(line.trim_start_matches('\u{feff}')) {
+            let result = match serde_json::from_str(&line) {
                 Ok(line) => self.line(line),
                 // A killed recorder truncates its last line.
                 Err(_) if !line.ends_with('\n') && length < LINE_MAX => break,

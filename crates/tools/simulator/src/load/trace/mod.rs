@@ -131,7 +131,9 @@ impl Error {
 
     fn in_file(self, path: &Path) -> String {
         let line = self.line.map(|line| format!(":{line}")).unwrap_or_default();
-        format!("{}{line}: {}", path.display(), self.problem)
+        let has_replaced_byte = self.problem.contains(char::REPLACEMENT_CHARACTER);
+        let advice = if has_replaced_byte { "; save the file as UTF-8" } else { "" };
+        format!("{}{line}: {}{advice}", path.display(), self.problem)
     }
 }
 

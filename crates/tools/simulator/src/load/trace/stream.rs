@@ -2,7 +2,7 @@
 
 use super::Error;
 use flate2::read::MultiGzDecoder;
-use input::file;
+use std::borrow::Cow;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Cursor, Read};
 use std::path::Path;
@@ -43,6 +43,17 @@ fn peek<'a>(mut stream: impl Read + 'a, count: u64) -> io::Result<(Vec<u8>, Box<
     Ok((start.clone(), Box::new(Cursor::new(start).chain(stream))))
 }
 
+/// A spreadsheet's CSV may be in any code page. Only its times and numbers matter, and a replaced byte is neither.
+fn text(bytes: &[u8]) -> Cow<'_, str> {
+    // The lossy conversion is far slower, even on valid text.
+    str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes), Cow::from)
+}
+
+/// Lines are counted by their line feeds, which Excel's "CSV (Macintosh)" lacks.
+fn with_line_feeds(bytes: &[u8]) -> String {
+    text(bytes).replace("\r\n", "\n").replace('\r', "\n")
+}
+
 impl<'a> Stream<'a> {
     pub(super) fn open(path: &Path, progress: &'a dyn Fn(u64, Option<u64>)) -> Result<Stream<'a>, String> {
         let file = File::open(path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
@@ -52,12 +63,15 @@ impl<'a> Stream<'a> {
 
     pub(super) fn new(bytes: impl Read + 'a) -> Result<Stream<'a>, Error> {
         let (start, bytes) = peek(bytes, 2)?;
-        let (start, bytes) = if start == [0x1f, 0x8b] { peek(MultiGzDecoder::new(bytes), 4)? } else { peek(bytes, 4)? };
-        let (mut head, bytes) = peek(input::stream::without_utf16(&start, bytes), HEAD_BYTES)?;
+        let bytes: Box<dyn Read> = if start == [0x1f, 0x8b] { Box::new(MultiGzDecoder::new(bytes)) } else { bytes };
+        let (mut head, bytes) = peek(input::decode_stream(bytes), HEAD_BYTES)?;
+        if head.contains(&0) {
+            return Err(Error::new("this is not UTF-8 text; save it, or a workbook's sheet, as CSV in UTF-8"));
+        }
         if head.len() as u64 == HEAD_BYTES {
             head.truncate(head.iter().rposition(|byte| b"\r\n".contains(byte)).unwrap_or(head.len()));
         }
-        let head = file::spreadsheet(&head).map_err(Error::new)?;
+        let head = with_line_feeds(&head);
         Ok(Stream { head, reader: BufReader::with_capacity(64 << 10, bytes) })
     }
 
@@ -66,7 +80,7 @@ impl<'a> Stream<'a> {
         if self.reader.take((MIB_MAX << 20) + 1).read_to_end(&mut bytes)? as u64 > MIB_MAX << 20 {
             return Err(Error::new(format!("a series of values may have {MIB_MAX} MiB; export it with a longer step")));
         }
-        file::spreadsheet(&bytes).map_err(Error::new)
+        Ok(with_line_feeds(&bytes))
     }
 
     /// Calls `take` with the number and the text of each line that is not blank.
@@ -84,8 +98,8 @@ impl<'a> Stream<'a> {
                 LINE_BYTES_MAX => return Err(Error::at(number, "the line is longer than 1 MiB")),
                 _ => {}
             }
-            // The lossy conversion is far slower, even on valid text.
-            let text = str::from_utf8(&bytes).map_or_else(|_| String::from_utf8_lossy(&bytes), Into::into);
+            let text = text(&bytes);
+            // Each of several concatenated logs may begin with a byte order mark.
             let text = text.trim_start_matches('\u{feff}').trim();
             if !text.is_empty() {
                 take(number, text)?;

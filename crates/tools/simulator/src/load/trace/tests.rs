@@ -38,6 +38,22 @@ fn log(header: &str, line: impl Fn(u32) -> String) -> String {
 }
 
 #[test]
+fn a_code_page_is_read_only_where_it_cannot_change_a_value() {
+    let options = with_unit(Unit::Requests);
+    let rows = b"Zeit;Aufrufe f\xfcr M\xfcnchen\r\n09:00;100\r\n09:01;200\r\n";
+    assert_eq!(totals(rows, &options).0, 300.0);
+    for (bytes, line) in [
+        (b"Zeit;Aufrufe\n09:00;1\xa0000\n09:01;200\n09:02;300\n".to_vec(), "f:2:"),
+        ([&rows[..], b"09:02;1\xa0000\r\n"].concat(), "f:4:"),
+        (rows.iter().flat_map(|byte| [*byte, 0]).collect(), "f:"),
+        (b"PK\x03\x04\x14\0".to_vec(), "f:"),
+    ] {
+        let error = error(bytes, &options);
+        assert!(error.starts_with(line) && error.ends_with(" UTF-8"), "{error}");
+    }
+}
+
+#[test]
 fn a_name_gives_the_unit() {
     for (name, requests) in [
         ("requests", 360.0),

@@ -40,6 +40,10 @@ impl Layout {
     pub(super) fn find(head: &str, column: Option<&str>) -> Result<Layout, Error> {
         let delimiter = delimiter(head)?;
         let mut sample: Vec<Record> = records(head, delimiter).take(SAMPLE).collect();
+        // A number with such a byte, as between its thousands, would make its row pass for a title.
+        if let Some(error) = sample.iter().find_map(Record::undecoded_number) {
+            return Err(error);
+        }
         // A row that stands for a request needs no number but its time.
         let first_time = || {
             let has_times = sample.first()?.filled().any(times::is_time_name);
@@ -111,6 +115,16 @@ impl Record {
 
     pub(super) fn cell(&self, index: usize) -> &str {
         self.cells.get(index).map_or("", String::as_str)
+    }
+
+    fn undecoded_number(&self) -> Option<Error> {
+        let is_undecoded = |cell: &&str| {
+            let (digits, rest) = numbers::split(cell);
+            let after = rest.strip_prefix(char::REPLACEMENT_CHARACTER);
+            !digits.is_empty()
+                && after.is_some_and(|after| after.starts_with(|next: char| next.is_ascii_alphanumeric()))
+        };
+        self.filled().find(is_undecoded).map(|cell| Error::at(self.line, format!("{} is not a number", quote(cell))))
     }
 
     fn filled(&self) -> impl Iterator<Item = &str> {
