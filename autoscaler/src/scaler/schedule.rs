@@ -1,37 +1,27 @@
 //! Scheduled minimum scale: a pod count between two cron expressions in a time zone. The decision
 //! sees only the resulting [`policy::scaling::limit::Overrides`].
 
-use cronexpr::Crontab;
+use jiff::Timestamp;
 use model::moment::Moment;
 use model::revision::RevisionId;
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 use std::sync::Arc;
+use triggers::{Invalid, Window};
 
 const SCHEDULES_MAX: usize = 10_000;
 const MIB_MAX: u64 = 4;
-const HOUR_MILLIS: i64 = 3_600_000;
 
 /// A minimum pod count that applies during recurring periods.
 #[derive(Clone, Debug)]
 pub struct Schedule {
     pub(crate) revision: RevisionId,
-    start: Crontab,
-    end: Crontab,
+    window: Window,
     pods: i32,
     /// The schedule as it was written, for recordings.
     entry: Arc<Entry>,
-    /// The last result, which saves evaluating the cron expressions for every decision.
-    cached: Option<Period>,
-}
-
-/// A span of time, in Unix milliseconds, throughout which a schedule is either active or inactive.
-#[derive(Clone, Copy, Debug)]
-struct Period {
-    is_active: bool,
-    /// The start is kept because the system clock can step back.
-    since: i64,
-    until: i64,
+    /// A minute since the epoch, and whether the window is open in it. This saves a search for every decision.
+    cached: Option<(i64, bool)>,
 }
 
 #[derive(Deserialize)]
@@ -65,41 +55,24 @@ impl Schedule {
             pods,
         };
         let pods = i32::try_from(pods).map_err(|_| format!("{pods} pods are too many"))?;
-        let start = parse_cron("from", from, zone)?;
-        let end = parse_cron("to", to, zone)?;
-        Ok(Schedule { revision, start, end, pods, entry: entry.into(), cached: None })
+        let window = Window::new(from, to, zone).map_err(|Invalid { field, problem }| match field.as_str() {
+            "metadata.start" => format!("`from: {from}` {problem}"),
+            "metadata.end" => format!("`to: {to}` {}", problem.replace("`start`", "`from`")),
+            _ => format!("`zone: {zone}` {problem}"),
+        })?;
+        Ok(Schedule { revision, window, pods, entry: entry.into(), cached: None })
     }
 
     /// Returns the minimum pod count, if the schedule is active at `now`.
     pub(crate) fn floor(&mut self, now: Moment) -> Option<i32> {
-        let millis = now.unix_millis();
-        let cached = self.cached.filter(|period| (period.since..period.until).contains(&millis));
-        let period = cached.unwrap_or_else(|| self.period_from(millis));
-        self.cached = Some(period);
-        period.is_active.then_some(self.pods)
+        let minute = now.unix_seconds().div_euclid(60);
+        let is_open = match self.cached {
+            Some((cached, is_open)) if cached == minute => is_open,
+            _ => Timestamp::from_second(minute * 60).is_ok_and(|now| self.window.contains(now)),
+        };
+        self.cached = Some((minute, is_open));
+        is_open.then_some(self.pods)
     }
-
-    /// Returns the period from `since` to the schedule's next start or end. The schedule is active if the end comes
-    /// first.
-    fn period_from(&self, since: i64) -> Period {
-        match (next_match(&self.start, since), next_match(&self.end, since)) {
-            (Some(start), Some(end)) => Period { is_active: end < start, since, until: start.min(end) },
-            // An expression has no next match, so the schedule is checked again in an hour.
-            _ => Period { is_active: false, since, until: since.saturating_add(HOUR_MILLIS) },
-        }
-    }
-}
-
-fn parse_cron(field: &str, expression: &str, zone: &str) -> Result<Crontab, String> {
-    cronexpr::parse_crontab(&format!("{expression} {zone}"))
-        .map_err(|error| format!("`{field}: {expression}` in the zone `{zone}` is invalid: {error}"))
-}
-
-/// Returns the first time after `millis` that the expression matches. Both times are Unix milliseconds.
-fn next_match(expression: &Crontab, millis: i64) -> Option<i64> {
-    let after = cronexpr::MakeTimestamp::from_millisecond(millis).ok()?;
-    let next = expression.find_next(after).ok()?;
-    Some(next.timestamp().as_millisecond())
 }
 
 /// Reads a file of schedules (JSON).
@@ -167,6 +140,20 @@ mod tests {
             ("1774850400", Some(3)),
         ] {
             assert_eq!(office.floor(at(seconds)), floor, "{seconds}");
+        }
+    }
+
+    #[test]
+    fn the_minimum_ends_at_the_first_end_after_a_start() {
+        // Day 0 is a Thursday.
+        for (from, to, days) in [
+            ("0 8 * * MON", "0 18 * * *", &[4, 11][..]),
+            ("0 8 * * MON-FRI", "0 18 * * *", &[0, 1, 4, 5, 6, 7, 8, 11]),
+            ("0 8 3 * *", "0 18 * * SUN", &[2, 3]),
+        ] {
+            let mut schedule = Schedule::new(RevisionId::new("a", "b"), from, to, "UTC", 3).unwrap();
+            let noon = |day: &i64| Moment::from_unix_millis((day * 24 + 12) * 3_600_000);
+            assert_eq!(Vec::from_iter((0..12).filter(|day| schedule.floor(noon(day)).is_some())), days, "{from}");
         }
     }
 

@@ -16,6 +16,7 @@ mod trigger;
 pub use config::{Behavior, Config, Fallback};
 pub use credentials::{Authentication, Credentials, Lookup};
 pub use poller::Poller;
+pub use sources::cron::Window;
 pub use trigger::{AuthenticationRef, Invalid, Trigger};
 
 /// The client and server of KEDA's `ExternalScaler` service.

@@ -11,9 +11,26 @@ const SECOND: SignedDuration = SignedDuration::from_secs(1);
 /// Four years, so that 29 February is found.
 const LOOK_BACK: SignedDuration = SignedDuration::from_hours(24 * 1461);
 
-/// A recurring period of local time.
 #[derive(Clone)]
-pub(crate) struct Window {
+pub(crate) struct Cron {
+    pub(crate) window: Window,
+    pub(crate) replicas: u32,
+}
+
+impl Cron {
+    pub(crate) fn new(fields: Fields<'_>) -> Result<Cron, Invalid> {
+        fields.allow(&["timezone", "start", "end", "desiredReplicas"], &[])?;
+        let timezone = fields.required("timezone")?;
+        let window = Window::new(fields.required("start")?, fields.required("end")?, timezone)?;
+        let replicas = fields.count("desiredReplicas")?.filter(|&replicas| replicas > 0);
+        let replicas = replicas.ok_or_else(|| invalid("desiredReplicas", "is required, and at least 1"))?;
+        Ok(Cron { window, replicas })
+    }
+}
+
+/// A recurring period of local time. It opens and closes on the minute.
+#[derive(Clone, Debug)]
+pub struct Window {
     /// Both expressions are in UTC and get local times, so that they never see a clock change. A start
     /// or end that the change skips then takes effect at the change, and is not lost for the day.
     start: Crontab,
@@ -21,28 +38,28 @@ pub(crate) struct Window {
     zone: TimeZone,
     /// Whether it starts in every hour, and thus also in a repeated one.
     hourly: bool,
-    pub(crate) replicas: u32,
 }
 
 impl Window {
-    pub(crate) fn new(fields: Fields<'_>) -> Result<Window, Invalid> {
-        fields.allow(&["timezone", "start", "end", "desiredReplicas"], &[])?;
-        let zone = TimeZone::get(fields.required("timezone")?)
+    /// Parses two cron expressions and a time zone.
+    ///
+    /// # Errors
+    /// What is wrong with `start`, `end` or `timezone`.
+    pub fn new(start: &str, end: &str, timezone: &str) -> Result<Window, Invalid> {
+        let zone = TimeZone::get(timezone)
             .map_err(|_| invalid("timezone", "must be an IANA time zone such as Europe/Berlin or UTC"))?;
-        let start = words(fields, "start")?;
-        let end = words(fields, "end")?;
+        let start = words("start", start)?;
+        let end = words("end", end)?;
         if start == end {
             return Err(invalid("end", "must differ from `start`"));
         }
-        let replicas = fields.count("desiredReplicas")?.filter(|&replicas| replicas > 0);
-        let replicas = replicas.ok_or_else(|| invalid("desiredReplicas", "is required, and at least 1"))?;
         let hourly = start[1] == "*";
-        Ok(Window { start: crontab("start", &start)?, end: crontab("end", &end)?, zone, hourly, replicas })
+        Ok(Window { start: crontab("start", &start)?, end: crontab("end", &end)?, zone, hourly })
     }
 
     /// The window is open when no end has come after its last start. KEDA asks whether the next end comes
     /// before the next start, which is wrong when the two name different days.
-    pub(crate) fn contains(&self, now: Timestamp) -> bool {
+    pub fn contains(&self, now: Timestamp) -> bool {
         let Ok(local) = Offset::UTC.to_timestamp(self.local_time(now)) else { return false };
         let is_past =
             |crontab: &Crontab, after: Timestamp| crontab.find_next(after).is_ok_and(|next| next.timestamp() <= local);
@@ -69,9 +86,8 @@ impl Window {
     }
 }
 
-fn words(fields: Fields<'_>, key: &str) -> Result<[String; 5], Invalid> {
-    let words: Vec<_> =
-        fields.required(key)?.split_whitespace().map(|word| word.to_uppercase().replace('?', "*")).collect();
+fn words(key: &str, expression: &str) -> Result<[String; 5], Invalid> {
+    let words: Vec<_> = expression.split_whitespace().map(|word| word.to_uppercase().replace('?', "*")).collect();
     let [minute, hour, day, month, weekday] =
         words.try_into().map_err(|_| invalid(key, "must have five fields: minute, hour, day, month and weekday"))?;
     Ok([minute, hour, with_ranges(&day, 1, 31), month, with_ranges(&weekday, 0, 6)])
@@ -100,12 +116,9 @@ fn crontab(key: &str, words: &[String]) -> Result<Crontab, Invalid> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::credentials::Resolved;
 
     fn window(zone: &str, start: &str, end: &str) -> Window {
-        let entries = [("timezone", zone), ("start", start), ("end", end), ("desiredReplicas", "2")];
-        let metadata = entries.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
-        Window::new(Fields { metadata: &metadata, resolved: &Resolved::default() }).unwrap()
+        Window::new(start, end, zone).unwrap()
     }
 
     /// The minutes of the day after `from` at which the window opens (+) or closes (-), in local time.

@@ -1,7 +1,7 @@
 //! The trigger types. A [`Query`] is what the metadata asks for, [`Settings`] add the address and the
 //! credentials, and a [`Source`] can be read.
 
-mod cron;
+pub(crate) mod cron;
 pub(crate) mod external;
 mod http;
 mod metrics_api;
@@ -36,7 +36,7 @@ pub(crate) enum Query {
     Prometheus(prometheus::Query, Thresholds),
     MetricsApi(Location, Thresholds),
     Redis(Backlog, Thresholds),
-    Cron(cron::Window),
+    Cron(cron::Cron),
     External { push: bool },
 }
 
@@ -44,7 +44,7 @@ pub(crate) enum Settings {
     Prometheus(prometheus::Query, Thresholds, http::Request),
     MetricsApi(Location, Thresholds, http::Request),
     Redis(Backlog, Thresholds, redis_server::Settings),
-    Cron(cron::Window),
+    Cron(cron::Cron),
     External(external::Settings),
 }
 
@@ -52,7 +52,7 @@ pub(crate) enum Source {
     Prometheus(prometheus::Query, Thresholds, http::Endpoint),
     MetricsApi(Location, Thresholds, http::Endpoint),
     Redis(Backlog, Thresholds, redis_server::Server),
-    Cron(cron::Window),
+    Cron(cron::Cron),
     External(external::Scaler),
 }
 
@@ -78,7 +78,7 @@ impl Query {
                 let (backlog, target) = Backlog::of_stream(fields)?;
                 Query::Redis(backlog, thresholds(target, "activationLagCount")?)
             }
-            "cron" => Query::Cron(cron::Window::new(fields)?),
+            "cron" => Query::Cron(cron::Cron::new(fields)?),
             "external" => Query::External { push: false },
             "external-push" => Query::External { push: true },
             _ => {
@@ -100,7 +100,7 @@ impl Query {
                 Settings::MetricsApi(at.clone(), *limits, http::Request::new(fields, "url")?)
             }
             Query::Redis(what, limits) => Settings::Redis(what.clone(), *limits, redis_server::Settings::new(fields)?),
-            Query::Cron(window) => Settings::Cron(window.clone()),
+            Query::Cron(cron) => Settings::Cron(cron.clone()),
             Query::External { .. } => Settings::External(external::Settings::new(fields)?),
         })
     }
@@ -137,7 +137,7 @@ impl Settings {
             }
             Settings::MetricsApi(at, limits, request) => Source::MetricsApi(at, limits, request.open(network).await?),
             Settings::Redis(what, limits, server) => Source::Redis(what, limits, server.open(network).await?),
-            Settings::Cron(window) => Source::Cron(window),
+            Settings::Cron(cron) => Source::Cron(cron),
             Settings::External(scaler) => Source::External(scaler.open(network, namespace, name).await?),
         })
     }
@@ -151,9 +151,9 @@ impl Source {
             Source::Redis(backlog, limits, server) => {
                 limits.sample(server.run(|redis| backlog.count(redis)).await? as f64)
             }
-            Source::Cron(window) => {
+            Source::Cron(cron::Cron { window, replicas }) => {
                 let active = window.contains(Timestamp::now());
-                Ok(Sample { value: if active { window.replicas.into() } else { 0.0 }, target: 1.0, active })
+                Ok(Sample { value: if active { f64::from(*replicas) } else { 0.0 }, target: 1.0, active })
             }
             Source::External(scaler) => scaler.read().await,
         }
