@@ -1,5 +1,7 @@
 //! The signals that end a process.
 
+use procfs::FromRead;
+use procfs::process::Stat;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 /// The signal that was received.
@@ -49,7 +51,5 @@ impl Signals {
 
 /// Reads the disposition from /proc, because `sigaction` needs unsafe code.
 fn is_ignored(kind: SignalKind) -> bool {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let mask = status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
-    mask.is_some_and(|mask| mask & (1 << (kind.as_raw_value() - 1)) != 0)
+    Stat::from_file("/proc/self/stat").is_ok_and(|stat| stat.sigignore & (1 << (kind.as_raw_value() - 1)) != 0)
 }

@@ -1,12 +1,14 @@
 //! Inspects an app's process tree and sockets through /proc.
 
+use procfs::FromRead;
+use procfs::process::Stat;
 use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::io::{self, BufRead};
 use std::net::{IpAddr, SocketAddr};
 use std::os::unix::ffi::OsStrExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// Bound on the processes of one app that are inspected.
 const PROCESSES_MAX: usize = 256;
@@ -31,9 +33,8 @@ impl Tree {
         let mut next = 0;
         while let Some(&pid) = tree.pids.get(next) {
             for thread in entries(pid, "task") {
-                let read = |name| fs::read_to_string(thread.join(name)).unwrap_or_default();
-                tree.busy |= read("stat").rsplit_once(") ").is_some_and(|(_, state)| state.starts_with(['R', 'D']));
-                tree.pids.extend(read("children").split_whitespace().flat_map(str::parse::<u32>));
+                tree.busy |= Stat::from_file(thread.join("stat")).is_ok_and(|stat| matches!(stat.state, 'R' | 'D'));
+                tree.pids.extend(children_of_thread(&thread));
             }
             tree.pids.truncate(PROCESSES_MAX);
             next += 1;
@@ -87,9 +88,11 @@ pub(super) fn a_descendant_has_socket(inode: u32) -> bool {
 }
 
 fn children(pid: u32) -> Vec<u32> {
-    let lists: String =
-        all_entries(pid, "task").flat_map(|thread| fs::read_to_string(thread.join("children"))).collect();
-    lists.split_whitespace().flat_map(str::parse).collect()
+    all_entries(pid, "task").flat_map(|thread| children_of_thread(&thread)).collect()
+}
+
+fn children_of_thread(thread: &Path) -> Vec<u32> {
+    fs::read_to_string(thread.join("children")).unwrap_or_default().split_whitespace().flat_map(str::parse).collect()
 }
 
 fn links_to_socket(descriptors: impl Iterator<Item = PathBuf>, inode: u32) -> bool {
@@ -97,9 +100,14 @@ fn links_to_socket(descriptors: impl Iterator<Item = PathBuf>, inode: u32) -> bo
     descriptors.flat_map(fs::read_link).any(|open| open == link)
 }
 
-/// The name of a process's program, which the kernel cuts at 15 bytes.
+/// `None` if the process has gone.
+pub(super) fn stat(pid: u32) -> Option<Stat> {
+    Stat::from_file(format!("/proc/{pid}/stat")).ok()
+}
+
+/// The name of a process's program, which the kernel cuts at 15 bytes, also inside a letter.
 pub(super) fn name(pid: u32) -> String {
-    fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default().trim_end().to_owned()
+    stat(pid).map(|stat| stat.comm).unwrap_or_default()
 }
 
 /// The entries of a file in which each ends with NUL: `cmdline` or `environ`.
@@ -109,8 +117,7 @@ pub(super) fn strings(pid: u32, file: &str) -> Vec<OsString> {
 }
 
 pub(super) fn parent(pid: u32) -> Option<u32> {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    stat.rsplit_once(") ")?.1.split(' ').nth(1)?.parse().ok()
+    stat(pid)?.ppid.try_into().ok()
 }
 
 /// False for a process of another user, and for one that has changed its user.
@@ -167,6 +174,23 @@ fn listener(row: &str) -> Option<Listener> {
 mod tests {
     use super::*;
     use std::net::TcpListener;
+
+    #[test]
+    fn a_process_with_any_name_is_read() {
+        let folder = tempfile::tempdir().unwrap();
+        for name in ["интернет-магазин".as_bytes(), "a商店商店商店".as_bytes(), b"caf\xe9", b"a) Z 1 (b\n"]
+        {
+            let program = folder.path().join(OsStr::from_bytes(name));
+            std::os::unix::fs::symlink("/bin/sh", &program).unwrap();
+            let mut shell = std::process::Command::new(program);
+            let piped = std::process::Stdio::piped;
+            let mut child = shell.args(["-c", "echo; read line"]).stdin(piped()).stdout(piped()).spawn().unwrap();
+            io::Read::read_exact(child.stdout.as_mut().unwrap(), &mut [0]).unwrap();
+            assert_eq!(parent(child.id()), Some(std::process::id()));
+            assert_eq!(super::name(child.id()), String::from_utf8_lossy(&name[..name.len().min(15)]));
+            child.wait().unwrap();
+        }
+    }
 
     #[test]
     fn a_process_shows_its_own_listeners() {

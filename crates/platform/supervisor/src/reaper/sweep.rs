@@ -1,6 +1,8 @@
 //! Reads the process tree from /proc and attributes orphans to pods.
 
 use super::{POD_VARIABLE, SWEEP_LIMIT};
+use crate::inspect;
+use procfs::process::Stat;
 use rustix::process::{Pid, Signal, WaitOptions, getpid, kill_process, waitpid};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -19,6 +21,19 @@ pub(super) struct Entry {
     zombie: bool,
     /// It has the name of one of [`SHARED_DAEMONS`].
     may_be_shared: bool,
+}
+
+impl Entry {
+    fn of(stat: &Stat) -> Option<Entry> {
+        Some(Entry {
+            pid: pid_of(stat.pid)?,
+            parent: stat.ppid,
+            group: pid_of(stat.pgrp),
+            session: pid_of(stat.session),
+            zombie: matches!(stat.state, 'Z' | 'X'),
+            may_be_shared: SHARED_DAEMONS.contains(&stat.comm.as_str()),
+        })
+    }
 }
 
 /// Podman's client starts these for all containers of the user: the DNS server of its networks, and the holder of
@@ -48,9 +63,7 @@ impl ProcessTable {
     }
 
     fn scan() -> ProcessTable {
-        let pids = fs::read_dir("/proc").into_iter().flatten().flatten();
-        let entries = pids.filter_map(|entry| entry_of(pid_of(entry.file_name().to_str()?.parse().ok()?)?));
-        ProcessTable::new(entries)
+        ProcessTable::new(inspect::all_pids().filter_map(inspect::stat).filter_map(|stat| Entry::of(&stat)))
     }
 
     fn new(entries: impl Iterator<Item = Entry>) -> ProcessTable {
@@ -100,29 +113,12 @@ impl ProcessTable {
 }
 
 fn entry_of(pid: Pid) -> Option<Entry> {
-    parse(&fs::read_to_string(format!("/proc/{}/stat", pid.as_raw_pid())).ok()?)
+    Entry::of(&inspect::stat(pid.as_raw_pid().cast_unsigned())?)
 }
 
 /// Returns `None` for 0 and for negative numbers, on which `Pid::from_raw` panics.
 fn pid_of(number: i32) -> Option<Pid> {
     (number > 0).then(|| Pid::from_raw(number))?
-}
-
-/// Parses /proc/PID/stat. The command name, in parentheses, may contain any character.
-fn parse(stat: &str) -> Option<Entry> {
-    let (pid, rest) = stat.split_once(' ')?;
-    let (name, fields) = rest.rsplit_once(')')?;
-    let mut fields = fields.split_ascii_whitespace();
-    let state = fields.next()?;
-    let mut number = || fields.next()?.parse::<i32>().ok();
-    Some(Entry {
-        pid: pid_of(pid.parse().ok()?)?,
-        parent: number()?,
-        group: pid_of(number()?),
-        session: pid_of(number()?),
-        zombie: matches!(state, "Z" | "X"),
-        may_be_shared: SHARED_DAEMONS.contains(&name.trim_start_matches('(')),
-    })
 }
 
 /// The pod that a process was started for, by its environment.
@@ -170,24 +166,19 @@ pub(super) fn kill_adopted(reapers: impl Fn() -> BTreeSet<i32>) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use procfs::FromRead;
 
     fn pids(found: &[Entry]) -> Vec<i32> {
         found.iter().map(|entry| entry.pid.as_raw_pid()).collect()
     }
 
-    fn table(stats: &[&str]) -> ProcessTable {
-        ProcessTable::new(stats.iter().filter_map(|stat| parse(stat)))
+    /// Completes the first five fields of a stat line.
+    fn parse(start: &str) -> Option<Entry> {
+        Entry::of(&Stat::from_read(format!("{start}{}", " 0".repeat(47)).as_bytes()).unwrap())
     }
 
-    #[test]
-    fn parentheses_in_a_command_name_are_skipped() {
-        let entry = parse("42 (a) R 1 (b)) S 7 8 9 0 -1").unwrap();
-        let numbers = (entry.parent, entry.group.map(Pid::as_raw_pid));
-        assert_eq!((numbers, entry.zombie), ((7, Some(8)), false));
-        let outer = parse("42 (a) S 7 0 0 0 -1").unwrap();
-        assert_eq!((outer.group, outer.session), (None, None));
-        assert_eq!(parse("42 (a"), None);
-        assert_eq!(parse(""), None);
+    fn table(stats: &[&str]) -> ProcessTable {
+        ProcessTable::new(stats.iter().filter_map(|stat| parse(stat)))
     }
 
     #[test]
@@ -197,13 +188,12 @@ mod tests {
             let rest = numbers.iter().flat_map(|b| numbers.iter().map(|c| [*b, *c]));
             rest.map(|[b, c]| [*a, b, c, c]).collect::<Vec<_>>()
         }) {
-            let entry = parse(&format!("{pid} (a) X {parent} {group} {session} 0 -1"));
+            let entry = parse(&format!("{pid} (a) X {parent} {group} {session}"));
             assert_eq!(entry.is_some(), pid > 0, "{pid}");
             let named = |found: Option<Pid>| found.map_or(0, Pid::as_raw_pid);
             let seen = entry.map(|entry| (entry.parent, named(entry.group), named(entry.session)));
             assert!(seen.is_none_or(|seen| seen == (parent, group.max(0), session.max(0))));
         }
-        assert_eq!(parse("99999999999 (a) S 1 1 1"), None);
     }
 
     #[test]

@@ -85,6 +85,29 @@ async fn an_app_that_ignores_term_is_killed() {
 }
 
 #[tokio::test]
+async fn an_app_whose_name_is_cut_inside_a_letter_is_killed() {
+    let app = apps::python(
+        r#"
+with open("/proc/self/comm", "wb") as name:
+    name.write("интернет-магазин".encode())
+on_term(signal.SIG_IGN)
+server = listen()
+note_pid("pid")
+serve(server)
+"#,
+    );
+    let stop_timeout = Duration::from_millis(100);
+    let harness = Harness::with(app, |config| Arc::make_mut(&mut config.apps[0].spec).stop_timeout = stop_timeout);
+    harness.hold(&[]);
+    harness.want(1).await;
+    harness.until_ready(1).await;
+    let pid = harness.pid_in("pid").await;
+    harness.want(0).await;
+    harness.until("it is gone", |view| view.pods.is_empty()).await;
+    assert!(!std::path::Path::new(&format!("/proc/{pid}")).exists());
+}
+
+#[tokio::test]
 async fn the_grace_period_outlasts_the_main_process() {
     // The main process exits on SIGTERM, and its child takes a moment longer to clean up.
     let app = apps::python(
