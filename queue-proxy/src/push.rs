@@ -10,6 +10,7 @@ use http_proxy::protocol::grpc::{Call, Link};
 use model::duration;
 use proto::push::PUSH;
 use proto::stats::{WireStatMessage, WireStatMessages};
+use runtime::backoff::Backoff;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -99,23 +100,20 @@ impl Push {
     /// Pushes to the receiver for ever, and reconnects with a backoff after each failure.
     async fn push_with_retries(mut self) {
         let authority = self.receiver.authority();
-        let mut earlier_failures: u32 = 0;
+        let mut backoff = Backoff::doubling_with_jitter(BACKOFF_FIRST, BACKOFF_MAX);
         loop {
-            let is_reconnect = earlier_failures > 0;
+            let is_reconnect = backoff.has_failed();
             let Disconnect { error, accepted_any } = self.push_until_disconnected(&authority, is_reconnect).await;
             // A receiver that accepted stats before failing is likely to be back soon.
             if accepted_any {
-                earlier_failures = 0;
+                backoff.reset();
             }
-            if earlier_failures == 0 {
-                tracing::warn!(receiver = authority, error, "stats cannot be pushed");
-            } else {
+            if backoff.has_failed() {
                 tracing::debug!(receiver = authority, error, "stats cannot be pushed still");
+            } else {
+                tracing::warn!(receiver = authority, error, "stats cannot be pushed");
             }
-            // Jitter keeps sidecars that lost the same receiver from reconnecting together.
-            let jitter = 0.5 + fastrand::f64() / 2.0;
-            sleep(backoff(earlier_failures).mul_f64(jitter)).await;
-            earlier_failures = earlier_failures.saturating_add(1);
+            sleep(backoff.after_failure()).await;
         }
     }
 
@@ -186,22 +184,5 @@ impl Push {
             stat: Some(stat),
         };
         proto::responses::encode_with(&WireStatMessages { messages: vec![message] }, responses)
-    }
-}
-
-/// Returns the retry delay after a failure that followed `earlier_failures` consecutive others.
-fn backoff(earlier_failures: u32) -> Duration {
-    BACKOFF_FIRST.saturating_mul(2_u32.saturating_pow(earlier_failures)).min(BACKOFF_MAX)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_pauses_grow_to_a_cap() {
-        let pauses: Vec<_> = (0..7).map(|failures| backoff(failures).as_millis()).collect();
-        assert_eq!(pauses, [500, 1_000, 2_000, 4_000, 8_000, 16_000, 16_000]);
-        assert_eq!(backoff(u32::MAX), BACKOFF_MAX);
     }
 }

@@ -14,6 +14,7 @@ use base64::engine::general_purpose::STANDARD_NO_PAD;
 use http::header::{LOCATION, VARY, WWW_AUTHENTICATE};
 use http::{HeaderValue, Method, Response, StatusCode};
 use http_proxy::body::Body;
+use http_proxy::message::content_length;
 use http_proxy::message::fields::Field;
 use http_proxy::message::head::bare_host;
 use http_proxy::message::name::Name;
@@ -211,7 +212,7 @@ fn preflight_response(session: &Session) -> Box<Response<Body>> {
 /// Refuses a body whose declared length exceeds `max_bytes`, and limits a body of unknown length while it is read. The
 /// codecs already hold a body to its declared length.
 fn limit_body(session: &Session, max_bytes: u64, head: &RequestHead) -> Check {
-    let declared = content_length(head);
+    let declared = content_length::of(head);
     if declared.unwrap_or(session.arrived_bytes.into()) > max_bytes {
         return Err(Box::new(reject::body_too_large(session)));
     }
@@ -219,11 +220,6 @@ fn limit_body(session: &Session, max_bytes: u64, head: &RequestHead) -> Check {
         upload.limit(max_bytes);
     }
     Ok(())
-}
-
-fn content_length(head: &RequestHead) -> Option<u64> {
-    let value = head.get(Name::ContentLength)?;
-    str::from_utf8(value).ok()?.parse().ok()
 }
 
 /// Returns the request's credentials for basic auth, if they are well formed.

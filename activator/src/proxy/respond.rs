@@ -100,7 +100,7 @@ pub(super) fn respond(ctx: &mut RequestContext, permit: Permit, response: Upstre
         let options = tunnel_options(ctx, is_websocket, stream);
         let guard = Box::new((resources, telemetry.tunnels()));
         open_tunnel(sides, options, &ctx.session.downstream.worker, &ctx.session.activator.shared.tunnels, guard);
-        return Reply { head, body: Body::empty().also_metered((ctx.waiting_client.take(), log)) };
+        return Reply { head, body: Body::empty().also_metered(Both(ctx.waiting_client.take(), log)) };
     }
     telemetry.note_grpc_status(grpc_status);
     deadlines.answered_at(now);
@@ -109,7 +109,7 @@ pub(super) fn respond(ctx: &mut RequestContext, permit: Permit, response: Upstre
     let forwarded = Forwarded { received, deadlines, is_from_app: !has_sidecar && ctx.session.is_grpc, rpc, leave };
     // The limiter learns whether the client has stayed before the telemetry's meter passes the slot on.
     let meter = Both(ctx.waiting_client.take(), telemetry.meter(status, |_| drop(resources)));
-    let meter = Both(meter, Both(stream, (Cutoff { revision: ctx.revision.clone() }, log)));
+    let meter = Both(meter, Both(stream, Both(Cutoff { revision: ctx.revision.clone() }, log)));
     for_client(&ctx.session, Reply { head, body: forwarded.into_body(now, meter) })
 }
 

@@ -2,6 +2,8 @@
 //!
 //! The file is rewritten as a whole when it has grown too much, or when it is not as the last save left it.
 
+use atomic_write_file::AtomicWriteFile;
+use atomic_write_file::unix::OpenOptionsExt;
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::MetadataExt;
@@ -64,7 +66,7 @@ impl Journal {
                 return Ok(());
             }
         }
-        replace(&self.path, &with_suffix(&self.path, ".new"), |to| write(Extent::Whole, to))?;
+        replace(&self.path, |to| write(Extent::Whole, to))?;
         let metadata = fs::metadata(&self.path)?;
         let bytes = metadata.len();
         self.written = Some(Written { inode: metadata.ino(), bytes, bytes_max: 2 * bytes + SLACK_BYTES });
@@ -86,30 +88,14 @@ impl Journal {
     }
 }
 
-/// Replaces a file by writing `temporary` and renaming it, so that a crash or a full disk leaves either the old or the
-/// new content.
+/// Replaces a file, so that a crash or a full disk leaves either the old or the new content.
 ///
 /// # Errors
-/// If a step fails. `temporary` is then removed.
-pub fn replace(path: &Path, temporary: &Path, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> io::Result<()> {
-    let result = write_and_rename(path, temporary, write);
-    if result.is_err() {
-        let _ = fs::remove_file(temporary);
-    }
-    result
-}
-
-fn write_and_rename(
-    path: &Path,
-    temporary: &Path,
-    write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
-) -> io::Result<()> {
-    let mut writer = BufWriter::new(File::create(temporary)?);
+/// If a step fails.
+pub fn replace(path: &Path, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> io::Result<()> {
+    let mut writer = BufWriter::new(AtomicWriteFile::options().preserve_owner(false).open(path)?);
     write(&mut writer)?;
-    writer.into_inner()?.sync_all()?;
-    fs::rename(temporary, path)?;
-    // The rename is durable only once the folder is synced.
-    File::open(folder_of(path))?.sync_all()
+    writer.into_inner()?.commit()
 }
 
 pub(crate) fn folder_of(path: &Path) -> &Path {

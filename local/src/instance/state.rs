@@ -181,7 +181,7 @@ impl Folder {
         let path = self.path.join(REVISIONS);
         let Some(content) = &self.revisions else { return Ok(()) };
         if !self.are_revisions_saved || !path.exists() {
-            journal::replace(&path, &self.path.join("new"), |to| to.write_all(content))?;
+            journal::replace(&path, |to| to.write_all(content))?;
             self.are_revisions_saved = true;
         }
         Ok(())

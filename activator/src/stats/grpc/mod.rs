@@ -18,6 +18,7 @@ use model::stat::StatBatch;
 use outbox::Outbox;
 use proto::report::Batch;
 use proto::stats::WireStatMessages;
+use runtime::backoff::Backoff;
 use runtime::clock;
 use runtime::telemetry::stats::StatSource;
 use std::future::Future;
@@ -70,7 +71,7 @@ pub async fn run_with_token(
         has_new_stats: false,
     };
     let mut end = pin!(end);
-    let mut failures = 0u32;
+    let mut backoff = Backoff::doubling_with_jitter(BACKOFF_FIRST, BACKOFF_IDLE_MAX);
     loop {
         uplink.has_new_stats = false;
         let error = match uplink.connect_and_report(end.as_mut()).await {
@@ -82,15 +83,14 @@ pub async fn run_with_token(
         if lost_connection {
             count_lost_connection();
             // The previous attempt had succeeded, so the backoff starts over.
-            failures = 0;
+            backoff.reset();
         }
         uplink.outbox.requeue_unacknowledged();
         uplink.record_failure(&error);
         tokio::select! {
-            () = uplink.back_off(failures) => {}
+            () = uplink.back_off(backoff.after_failure()) => {}
             () = &mut end => break,
         }
-        failures = failures.saturating_add(1);
     }
     // The shutdown came while no call was open, so the remaining stats get one last attempt.
     uplink.enqueue_available();
@@ -223,11 +223,8 @@ impl Uplink {
     }
 
     /// Waits before the next attempt to connect, and queues stats meanwhile. New stats shorten the wait.
-    async fn back_off(&mut self, earlier_failures: u32) {
-        let uncapped = BACKOFF_FIRST.saturating_mul(2_u32.saturating_pow(earlier_failures));
-        let jitter = 0.5 + fastrand::f64() / 2.0;
-        let delay_with_stats = uncapped.min(BACKOFF_MAX).mul_f64(jitter);
-        let idle_delay = uncapped.min(BACKOFF_IDLE_MAX).mul_f64(jitter);
+    async fn back_off(&mut self, idle_delay: Duration) {
+        let delay_with_stats = idle_delay.min(BACKOFF_MAX);
         let began = Instant::now();
         loop {
             let delay = if self.has_new_stats { delay_with_stats } else { idle_delay };

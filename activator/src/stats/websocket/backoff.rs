@@ -3,17 +3,18 @@
 //! Strict mode has Knative's delays, which grow to 17 s and then start over. The default mode, `Compat::Better`, caps
 //! them instead.
 
+use backon::ExponentialBuilder;
 use model::compat::Compat;
 use std::time::Duration;
 
 /// Knative's delay after the first failure.
 const FIRST_DELAY: Duration = Duration::from_millis(100);
 /// Knative's factor by which each further failure lengthens the delay.
-const FACTOR: f64 = 1.3;
+const FACTOR: f32 = 1.3;
 /// Knative's largest random addition, as a fraction of the delay.
 const JITTER: f64 = 0.5;
 /// The number of failures after which Knative's delays start over.
-const STEPS: u32 = 20;
+const STEPS: usize = 20;
 
 /// The longest delay while there are new stats. It is short, because a request may be waiting for a pod.
 const DELAY_MAX: Duration = Duration::from_secs(1);
@@ -33,13 +34,17 @@ pub(super) struct Delay {
 
 pub(super) struct Backoff {
     compat: Compat,
-    /// The number of consecutive failed attempts.
-    failures: u32,
+    delays: runtime::backoff::Backoff,
 }
 
 impl Backoff {
     pub(super) fn new(compat: Compat) -> Backoff {
-        Backoff { compat, failures: 0 }
+        let series = ExponentialBuilder::new().with_min_delay(FIRST_DELAY).with_factor(FACTOR);
+        let series = match compat {
+            Compat::Strict => series.with_max_times(STEPS),
+            Compat::Better => series.with_max_delay(IDLE_DELAY_MAX).without_max_times(),
+        };
+        Backoff { compat, delays: runtime::backoff::Backoff::new(series) }
     }
 
     /// Returns the delay after losing a connection that `lasted` this long. It is zero unless the connection counts as
@@ -48,24 +53,16 @@ impl Backoff {
         if self.compat == Compat::Better && lasted < STABLE_AFTER {
             return self.after_failure();
         }
-        self.failures = 0;
+        self.delays.reset();
         Delay::default()
     }
 
     /// Counts a failed attempt, and returns the delay before the next one.
     pub(super) fn after_failure(&mut self) -> Delay {
-        let step = match self.compat {
-            Compat::Strict => self.failures % STEPS,
-            Compat::Better => self.failures.min(STEPS),
-        };
-        self.failures = self.failures.wrapping_add(1);
-        let uncapped = FIRST_DELAY.mul_f64(FACTOR.powi(i32::try_from(step).unwrap_or_default()));
-        let delay = match self.compat {
-            Compat::Strict => Delay { with_stats: uncapped, idle: uncapped },
-            Compat::Better => Delay { with_stats: uncapped.min(DELAY_MAX), idle: uncapped.min(IDLE_DELAY_MAX) },
-        };
+        let idle = self.delays.after_failure();
+        let with_stats = if self.compat == Compat::Strict { idle } else { idle.min(DELAY_MAX) };
         let jitter = 1.0 + JITTER * fastrand::f64();
-        Delay { with_stats: delay.with_stats.mul_f64(jitter), idle: delay.idle.mul_f64(jitter) }
+        Delay { with_stats: with_stats.mul_f64(jitter), idle: idle.mul_f64(jitter) }
     }
 }
 
@@ -82,8 +79,12 @@ mod tests {
                 let Delay { with_stats, idle } = backoff.after_failure();
                 assert_eq!(with_stats, idle);
                 let pause = idle.as_secs_f64();
-                assert!((shortest..=shortest * 1.5).contains(&pause), "round {round}, step {step}: {pause}");
-                shortest *= FACTOR;
+                // The library multiplies in single precision.
+                assert!(
+                    (shortest * 0.9999..=shortest * 1.5001).contains(&pause),
+                    "round {round}, step {step}: {pause}"
+                );
+                shortest *= 1.3;
             }
         }
         assert_eq!(backoff.after_lost_connection(Duration::ZERO), Delay::default());
@@ -97,10 +98,7 @@ mod tests {
             pauses.iter().all(|pause| pause.with_stats <= DELAY_MAX.mul_f64(1.5) && pause.with_stats <= pause.idle)
         );
         assert!(pauses.iter().all(|pause| pause.idle <= IDLE_DELAY_MAX.mul_f64(1.5)));
-        assert!(
-            pauses[STEPS as usize..].iter().all(|pause| pause.idle >= IDLE_DELAY_MAX),
-            "the series does not begin anew"
-        );
+        assert!(pauses[STEPS..].iter().all(|pause| pause.idle >= IDLE_DELAY_MAX), "the series does not begin anew");
         assert_eq!(backoff.after_lost_connection(STABLE_AFTER), Delay::default());
         assert!(backoff.after_lost_connection(Duration::ZERO).with_stats >= FIRST_DELAY);
     }

@@ -1,4 +1,5 @@
-//! A timer that wakes the process exactly once, for per-second work in an otherwise idle process.
+//! A timer that wakes the process exactly once, for per-second work in an otherwise idle process. It also
+//! resolves less than a millisecond.
 //!
 //! Tokio's timers wake twice for a deadline more than 64 ms away. That would double the wake-ups of
 //! an idle sidecar, and a node may run hundreds.
@@ -84,5 +85,20 @@ mod tests {
             timeout(TIMEOUT, alarm.after(span)).await.unwrap();
             assert!(began.elapsed() >= span, "{span:?}");
         }
+    }
+
+    #[tokio::test]
+    async fn a_cancelled_wait_does_not_shorten_the_next() {
+        let alarm = Alarm::new();
+        // This timer expires after its wait was cancelled.
+        tokio::select! {
+            biased;
+            () = alarm.after(Duration::from_millis(1)) => {}
+            () = std::future::ready(()) => {}
+        }
+        tokio::time::sleep(Duration::from_millis(10)).await;
+        let began = Instant::now();
+        alarm.after(Duration::from_millis(50)).await;
+        assert!(began.elapsed() >= Duration::from_millis(50));
     }
 }

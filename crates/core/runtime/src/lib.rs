@@ -1,6 +1,7 @@
 //! What every program stands on, apart from HTTP: time, shutdown, settings, sockets, TLS, logging and cgroups.
 
 pub mod alarm;
+pub mod backoff;
 pub mod cgroup;
 pub mod clock;
 pub mod config;

@@ -1,12 +1,13 @@
 //! The order file, which holds each revision's desired state. It is replaced atomically.
 
-use crate::{folder, read};
+use crate::read;
+use atomic_write_file::AtomicWriteFile;
+use atomic_write_file::unix::OpenOptionsExt;
 use model::revision::RevisionId;
 use model::service::{Order, Path, Snapshot};
 use serde::Deserialize;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
-use std::ffi::OsString;
 use std::fmt::Write;
 use std::io::Write as _;
 use std::path::{Path as FilePath, PathBuf};
@@ -240,22 +241,10 @@ fn text(contents: &Contents) -> String {
     text
 }
 
-/// Replaces a file atomically.
 fn replace(path: &FilePath, content: &str) -> std::io::Result<()> {
-    let mut name = OsString::from(".");
-    name.push(path.file_name().unwrap_or_default());
-    name.push(format!(".{}", std::process::id()));
-    let temporary = folder(path).join(name);
-    let written = (|| {
-        let mut file = std::fs::File::create(&temporary)?;
-        file.write_all(content.as_bytes())?;
-        file.sync_data()?;
-        std::fs::rename(&temporary, path)
-    })();
-    if written.is_err() {
-        let _ = std::fs::remove_file(&temporary);
-    }
-    written
+    let mut file = AtomicWriteFile::options().preserve_owner(false).open(path)?;
+    file.write_all(content.as_bytes())?;
+    file.commit()
 }
 
 /// Reads an order file, as a supervisor does.

@@ -27,7 +27,6 @@ mod needs;
 mod obstacle;
 mod output;
 mod owner;
-mod pause;
 mod pod;
 mod port;
 mod probe;

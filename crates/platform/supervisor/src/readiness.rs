@@ -4,9 +4,9 @@ use crate::config::Check;
 use crate::container::command::delegates_its_port;
 use crate::inspect::Tree;
 use crate::owner::ContainerPort;
-use crate::pause::Pause;
 use crate::probe::{Miss, Probe};
 use http::HeaderValue;
+use runtime::alarm::Alarm;
 use rustix::io::Errno;
 use rustix::net::{self, RecvFlags};
 use std::net::SocketAddr;
@@ -59,7 +59,8 @@ pub(super) async fn until_passed(
 ) -> Passed {
     let began = Instant::now();
     let _member = crowd.join();
-    let pause = Pause::new();
+    // The interval adds to every cold start, and tokio's timers resolve only milliseconds.
+    let alarm = Alarm::new();
     let mut open_since = None;
     let forms = probe.check.for_hosts(hosts);
     let probe = Probe { check: &forms[0], ..probe };
@@ -73,7 +74,7 @@ pub(super) async fn until_passed(
         }
         if let Ok(Some(stream)) = &mut outcome {
             let open_for = open_since.map(|since: Instant| since.elapsed());
-            match reaches_app(stream, forwarder, open_for, probe.attempt, &pause).await {
+            match reaches_app(stream, forwarder, open_for, probe.attempt, &alarm).await {
                 Ok(()) => _ = stream.shutdown().await,
                 Err(miss) => outcome = Err(miss),
             }
@@ -98,7 +99,7 @@ pub(super) async fn until_passed(
                 .max(policy::sidecar::probe::backoff(open_since.get_or_insert_with(Instant::now).elapsed()));
         }
         missed(miss);
-        pause.wait(wait).await;
+        alarm.after(wait).await;
     }
 }
 
@@ -108,7 +109,7 @@ async fn reaches_app(
     forwarder: Forwarder,
     open_for: Option<Duration>,
     attempt: Duration,
-    pause: &Pause,
+    alarm: &Alarm,
 ) -> Result<(), Miss> {
     match forwarder {
         Forwarder::None => return Ok(()),
@@ -118,7 +119,7 @@ async fn reaches_app(
             let has_socket = tree.has_tcp_socket();
             if has_socket || !delegates_its_port(&tree) {
                 let is_likely = open_for.is_some() || !has_socket;
-                return stays_open(stream, pid, tree, is_likely, pause).await.then_some(()).ok_or(Miss::Closed);
+                return stays_open(stream, pid, tree, is_likely, alarm).await.then_some(()).ok_or(Miss::Closed);
             }
         }
     }
@@ -154,13 +155,13 @@ const BUSY_WAIT: Duration = Duration::from_millis(20);
 /// A fixed wait would lengthen every cold start. Once all of the app's threads
 /// sleep, it has done what it will do with the connection. That shortcut does not
 /// hold if a forwarder `is_likely`: another program has the port, or an earlier connection was closed.
-async fn stays_open(stream: &TcpStream, pid: u32, mut tree: Tree, is_likely: bool, pause: &Pause) -> bool {
+async fn stays_open(stream: &TcpStream, pid: u32, mut tree: Tree, is_likely: bool, alarm: &Alarm) -> bool {
     let began = Instant::now();
     if is_likely {
         let _ = timeout(FORWARDER_WAIT, stream.readable()).await;
     }
     while tree.busy && began.elapsed() < BUSY_WAIT && peek(stream) == Err(Errno::AGAIN) {
-        pause.wait((began.elapsed() / 4).max(Duration::from_micros(100))).await;
+        alarm.after((began.elapsed() / 4).max(Duration::from_micros(100))).await;
         tree = Tree::of(Some(pid));
     }
     matches!(peek(stream), Ok(1..) | Err(Errno::AGAIN))

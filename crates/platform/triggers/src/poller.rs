@@ -8,6 +8,7 @@ use crate::plan::{self, Plan, Poll};
 use crate::sources::{Query, Sample, Settings, Source, external};
 use crate::trigger::{Invalid, Trigger};
 use policy::signal::{Reading, TriggerValue};
+use runtime::backoff::Backoff;
 use std::convert::Infallible;
 use std::sync::{Arc, Once};
 use std::time::{Duration, SystemTime};
@@ -187,30 +188,29 @@ impl Task {
     /// Holds the `StreamIsActive` call of an `external-push` trigger open. The polls continue without it.
     async fn keep_listening(&self) {
         let Query::External { push: true } = self.poll.query else { return };
-        let mut delay = RECONNECT_MIN;
+        let mut backoff = Backoff::doubling(RECONNECT_MIN, RECONNECT_MAX);
         loop {
-            match self.listen(&mut delay).await {
-                Ok(()) => delay = RECONNECT_MIN,
-                Err(error) if delay == RECONNECT_MIN => {
+            match self.listen(&mut backoff).await {
+                Ok(()) => backoff.reset(),
+                Err(error) if !backoff.has_failed() => {
                     let service = &self.poller.name;
                     let trigger = &*self.poll.name;
                     tracing::warn!(service, trigger, error, "lost the trigger's push stream; reconnecting");
                 }
                 Err(_) => {}
             }
-            sleep(delay).await;
-            delay = RECONNECT_MAX.min(delay * 2);
+            sleep(backoff.after_failure()).await;
         }
     }
 
-    /// Resets `delay` when a message shows that the stream works.
-    async fn listen(&self, delay: &mut Duration) -> Result<(), String> {
+    /// Resets `backoff` when a message shows that the stream works.
+    async fn listen(&self, backoff: &mut Backoff) -> Result<(), String> {
         let Opened { source: Source::External(scaler), secrets, .. } = self.open().await? else { return Ok(()) };
         let mut stream = scaler.stream_is_active().await.map_err(|failure| failure.text(&secrets))?;
         let failed = |status| external::failed("StreamIsActive")(status).text(&secrets);
         let mut reported: Option<Instant> = None;
         while let Some(message) = stream.message().await.map_err(failed)? {
-            *delay = RECONNECT_MIN;
+            backoff.reset();
             // As in KEDA, only a poll makes a trigger inactive.
             if message.result && reported.is_none_or(|at| at.elapsed() >= PUSH_SPACING / 10) {
                 reported = Some(Instant::now());

@@ -53,8 +53,10 @@ async fn a_lost_name_is_refused_and_not_given_again() {
 async fn a_failed_save_is_shown_and_repeated() {
     let file = File::with(version(1, None));
     let instance = file.up(&flags(&file)).await;
-    // The file that a save writes first cannot be created.
-    let obstacle = folder(&file).join("new");
+    // No file can replace a directory.
+    let obstacle = folder(&file).join("revisions.json");
+    tests::support::until("the first save", || obstacle.exists()).await;
+    std::fs::remove_file(&obstacle).unwrap();
     std::fs::create_dir(&obstacle).unwrap();
     file.save(version(2, None));
     until_status_has(&instance, "error: cannot save").await;

@@ -16,6 +16,7 @@ use parking_lot::Mutex;
 use policy::load::scrape::ScrapeError;
 use policy::scaling::decider::Status;
 use policy::scaling::zero::Target;
+use runtime::backoff::Backoff;
 use runtime::clock;
 use std::pin::pin;
 use std::sync::Arc;
@@ -129,12 +130,12 @@ pub(super) async fn run(context: Arc<Context>, name: Name, inbox: Arc<Inbox>) {
         written_profile: Profile::default(),
         problem: None,
     };
-    let mut retry = RETRY_MIN;
+    let mut backoff = Backoff::doubling(RETRY_MIN, RETRY_MAX);
     loop {
         // Boxed, so that an idle worker does not keep the memory of its requests.
         let recheck = match Box::pin(worker.reconcile()).await {
             Ok(recheck) => {
-                retry = RETRY_MIN;
+                backoff.reset();
                 recheck
             }
             Err(error) => {
@@ -143,9 +144,7 @@ pub(super) async fn run(context: Arc<Context>, name: Name, inbox: Arc<Inbox>) {
                     metrics::counter!(ERRORS).increment(1);
                     worker.log_problem(Some(format!("a write failed and will be retried: {}", message(&error))));
                 }
-                let pause = retry;
-                retry = RETRY_MAX.min(retry * 2);
-                Some(pause)
+                Some(backoff.after_failure())
             }
         };
         let _ = timeout(recheck.unwrap_or(Duration::MAX), worker.inbox.changed.notified()).await;

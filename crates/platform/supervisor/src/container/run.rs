@@ -11,6 +11,7 @@ use crate::exposure::{self, Exposure};
 use crate::inspect::{self, Tree};
 use crate::reaper::{Process, Spawn};
 use parking_lot::Mutex;
+use runtime::backoff::Backoff;
 use std::ffi::OsString;
 use std::io;
 use std::net::SocketAddr;
@@ -125,15 +126,14 @@ impl Run {
         // The client would compete with the starting app for the CPU.
         let _ = self.is_ready.subscribe().wait_for(|is_ready| *is_ready).await;
         let filter = format!("label={label}");
-        let mut pause = PAUSE_FIRST;
+        let mut backoff = Backoff::doubling(PAUSE_FIRST, PAUSE_MAX);
         loop {
             // A worker is ready while its image may still be downloading.
             match client.list(&["--filter", &filter]).await?.pop() {
                 Some(listed) => return Ok((client.clone(), listed)),
                 None if port.is_some() => return Err("the engine does not list its container".to_owned()),
-                None => sleep(pause).await,
+                None => sleep(backoff.after_failure()).await,
             }
-            pause = PAUSE_MAX.min(pause * 2);
         }
     }
 
@@ -148,9 +148,9 @@ impl Run {
             sleep(PAUSE_MAX).await;
             return RunCommand::find(&Tree::of(pid)).map(|_| Err(NOT_FOUND.to_owned()));
         };
-        let mut pause = PAUSE_FIRST;
+        let mut backoff = Backoff::doubling(PAUSE_FIRST, PAUSE_MAX);
         loop {
-            sleep(pause).await;
+            sleep(backoff.after_failure()).await;
             let was_ready = *self.is_ready.borrow();
             let tree = Tree::of(pid);
             if let Some((pid, command)) = RunCommand::find(&tree) {
@@ -169,7 +169,6 @@ impl Run {
             if was_ready {
                 return delegates_its_port(&tree).then(|| Err(NOT_FOUND.to_owned()));
             }
-            pause = PAUSE_MAX.min(pause * 2);
         }
     }
 

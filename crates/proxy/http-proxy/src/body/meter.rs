@@ -35,26 +35,23 @@ pub trait Meter: Send {
     fn ended(&mut self, how: Ended, at: Instant);
 }
 
-/// A meter, and optionally a second one after it.
-impl<A: Meter, B: Meter + ?Sized> Meter for (A, Option<Box<B>>) {
+impl<M: Meter + ?Sized> Meter for Box<M> {
+    #[inline]
     fn passed(&mut self, bytes: usize) {
-        self.0.passed(bytes);
-        self.1.iter_mut().for_each(|second| second.passed(bytes));
+        M::passed(self, bytes);
     }
 
     fn trailers(&mut self, fields: &HeaderMap) {
-        self.0.trailers(fields);
-        self.1.iter_mut().for_each(|second| second.trailers(fields));
+        M::trailers(self, fields);
     }
 
     fn stalled(&mut self) {
-        self.0.stalled();
-        self.1.iter_mut().for_each(|second| second.stalled());
+        M::stalled(self);
     }
 
+    #[inline]
     fn ended(&mut self, how: Ended, at: Instant) {
-        self.0.ended(how, at);
-        self.1.iter_mut().for_each(|second| second.ended(how, at));
+        M::ended(self, how, at);
     }
 }
 
@@ -109,7 +106,7 @@ impl<M: Meter> Meter for Option<M> {
 }
 
 /// A stream that is cut after a long wait has wasted its slot, just as a response that never began has.
-impl Meter for Box<WaitingClient> {
+impl Meter for WaitingClient {
     fn passed(&mut self, _: usize) {}
 
     fn ended(&mut self, how: Ended, _: Instant) {
@@ -130,7 +127,7 @@ impl Metered {
     }
 
     pub(crate) fn add(&mut self, meter: impl Meter + 'static) {
-        self.0 = Some(Box::new((meter, self.0.take())));
+        self.0 = Some(Box::new(Both(meter, self.0.take())));
     }
 
     pub(crate) fn is_there(&self) -> bool {

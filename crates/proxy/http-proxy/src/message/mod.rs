@@ -2,6 +2,7 @@
 
 pub mod address;
 pub mod browser;
+pub mod content_length;
 pub mod convert;
 pub mod fields;
 pub mod forwarded;

@@ -14,6 +14,7 @@ use kube_api::name::Name;
 use kube_api::names;
 use kube_ingress::id::Kind;
 use kube_ingress::{Origin, fingerprint};
+use runtime::backoff::Backoff;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -53,7 +54,7 @@ impl Writer {
         mut replicas: watch::Receiver<Option<BTreeSet<IpAddr>>>,
     ) {
         let mut settled = States::new();
-        let mut pause = RETRY;
+        let mut backoff = Backoff::doubling(RETRY, RETRY_MAX);
         let mut failing_since = None::<Instant>;
         loop {
             let rank = replicas.borrow().iter().flatten().position(|replica| *replica == self.own);
@@ -81,11 +82,11 @@ impl Writer {
             {
                 tracing::warn!(ingress = %name, error, "cannot update a KIngress's status; retrying");
             }
-            pause = tokio::select! {
-                Ok(()) = states.changed() => RETRY,
-                Ok(()) = replicas.changed() => RETRY,
-                () = tokio::time::sleep(pause), if unfinished => (pause * 2).min(RETRY_MAX),
-            };
+            tokio::select! {
+                Ok(()) = states.changed() => backoff.reset(),
+                Ok(()) = replicas.changed() => backoff.reset(),
+                () = tokio::time::sleep(backoff.after_failure()), if unfinished => {}
+            }
         }
     }
 

@@ -86,31 +86,5 @@ pub(super) fn content_length(length: u64, out: &mut Vec<u8>) {
 }
 
 pub(super) fn number(value: u64, out: &mut Vec<u8>) {
-    let mut digits = [0; 20];
-    let mut at = 20;
-    let mut left = value;
-    loop {
-        at -= 1;
-        digits[at] = b'0' + (left % 10) as u8;
-        left /= 10;
-        if left == 0 {
-            break;
-        }
-    }
-    out.extend_from_slice(&digits[at..]);
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn numbers_are_written_as_they_should() {
-        let mut out = Vec::new();
-        for value in [0, 7, 10, 4096, u64::MAX] {
-            number(value, &mut out);
-            out.push(b' ');
-        }
-        assert_eq!(out, format!("0 7 10 4096 {} ", u64::MAX).as_bytes());
-    }
+    out.extend_from_slice(itoa::Buffer::new().format(value).as_bytes());
 }

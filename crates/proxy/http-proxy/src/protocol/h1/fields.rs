@@ -1,6 +1,7 @@
 //! Parses the framing and connection headers of requests and responses.
 
-use crate::message::fields::{Fields, has_token};
+use crate::message::content_length;
+use crate::message::fields::has_token;
 use crate::message::host;
 use crate::message::name::Name;
 
@@ -65,30 +66,10 @@ impl Framing {
 
     fn content_length(&mut self, value: &[u8]) -> bool {
         let repeated = self.length.is_some();
-        match length(value) {
+        match content_length::parse(value) {
             Some(length) if self.length.is_none_or(|before| before == length) => self.length = Some(length),
             _ => self.bad_length = true,
         }
         !repeated
     }
-}
-
-/// Parses a length: digits only, within 63 bits.
-pub(super) fn length(value: &[u8]) -> Option<u64> {
-    if value.is_empty() {
-        return None;
-    }
-    let length = value.iter().try_fold(0_i64, |length, byte| {
-        let digit = byte.is_ascii_digit().then(|| i64::from(byte - b'0'))?;
-        length.checked_mul(10)?.checked_add(digit)
-    })?;
-    u64::try_from(length).ok()
-}
-
-/// The `Content-Length` of validated headers.
-#[inline]
-pub(super) fn named_length(fields: &Fields) -> Option<u64> {
-    let mut values = fields.get_all(Name::ContentLength);
-    let first = length(values.next()?)?;
-    values.all(|value| length(value) == Some(first)).then_some(first)
 }

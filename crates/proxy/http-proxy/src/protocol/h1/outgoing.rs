@@ -1,7 +1,7 @@
 //! An upstream request's head, the wait of its body, and its errors.
 
 use super::encode::{self, Encoder};
-use super::fields::named_length;
+use crate::message::content_length;
 use crate::message::fields::Fields;
 use crate::message::name::{Name, Names};
 use crate::message::request::RequestHead;
@@ -85,7 +85,7 @@ pub(super) fn framing<B: Body>(head: &RequestHead, body: &Unsent<B>) -> Encoder 
         let rest = if body.rest.is_end_stream() { 0 } else { body.rest.size_hint().exact()? };
         Some(rest + body.begun.as_ref().map_or(0, Bytes::len) as u64)
     };
-    named_length(head).or_else(exact).map_or(Encoder::Chunked, Encoder::Length)
+    content_length::of(head).or_else(exact).map_or(Encoder::Chunked, Encoder::Length)
 }
 
 pub(super) fn write_head(head: &RequestHead, encoder: Encoder, out: &mut Vec<u8>) {

@@ -2,7 +2,7 @@
 
 use super::date;
 use super::encode::{self, Encoder};
-use super::fields::named_length;
+use crate::message::content_length;
 use crate::message::fields::{Fields, has_token};
 use crate::message::name::{Name, Names};
 use crate::message::response::ResponseHead;
@@ -49,7 +49,7 @@ impl Plan {
         let close = head.get_all(Name::Connection).any(|value| has_token(value, b"close"));
         let keep_alive = traits.keep_alive && !close;
         let bodiless = traits.is_head || is_bodiless(status);
-        let encoder = match named_length(head).or(exact) {
+        let encoder = match content_length::of(head).or(exact) {
             _ if bodiless => Encoder::Nothing,
             Some(length) => Encoder::Length(length),
             None if traits.version == Version::HTTP_11 => Encoder::Chunked,
@@ -121,8 +121,8 @@ fn content_length(
         Encoder::Length(length) => Some(length),
         Encoder::Nothing if plan.upgrade || status == StatusCode::NO_CONTENT || status.is_informational() => None,
         // HEAD reports the length that GET would have, which an empty body does not reveal.
-        Encoder::Nothing if traits.is_head => named_length(fields).or(exact.filter(|length| *length > 0)),
-        Encoder::Nothing => named_length(fields),
+        Encoder::Nothing if traits.is_head => content_length::of(fields).or(exact.filter(|length| *length > 0)),
+        Encoder::Nothing => content_length::of(fields),
         Encoder::Chunked | Encoder::UntilClose => None,
     }
 }

@@ -2,6 +2,7 @@
 
 use super::hpack::{Line, Role};
 use crate::admission::memory::{self, HeadCharge};
+use crate::message::content_length;
 use crate::message::fields::{Field, Fields, Span};
 use crate::message::name::{Name, Names};
 use crate::message::request::RequestHead;
@@ -115,7 +116,7 @@ impl Message {
         // An HTTP/1 app would trim the blanks, and must read the same value as routing does. Framing stays strict.
         let value = if field.name == Name::ContentLength { field.value } else { field.value.trim_ascii() };
         match field.name {
-            Name::ContentLength => match number(value) {
+            Name::ContentLength => match content_length::parse(value) {
                 Some(length) if self.length.is_none_or(|known| known == length) => self.length = Some(length),
                 _ => self.wrong = true,
             },
@@ -206,15 +207,6 @@ impl Message {
     fn is_request(&self) -> bool {
         self.method.is_some() || self.scheme.is_some() || self.authority.is_some() || self.path.is_some()
     }
-}
-
-/// Parses a number that has only digits.
-fn number(digits: &[u8]) -> Option<u64> {
-    let add = |number: u64, digit: &u8| match digit {
-        b'0'..=b'9' => number.checked_mul(10)?.checked_add(u64::from(digit - b'0')),
-        _ => None,
-    };
-    if digits.is_empty() { None } else { digits.iter().try_fold(0, add) }
 }
 
 #[cfg(test)]
