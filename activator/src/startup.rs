@@ -60,13 +60,17 @@ pub(crate) enum Platform {
 
 /// Reads the environment, and returns all of its errors together.
 pub(crate) fn read() -> Result<Startup, ConfigErrors> {
-    let mut env = environment();
+    let (mut env, unknown_flags) = environment();
     let is_kubernetes = cfg!(feature = "kube") && env.raw(PLATFORM) == Some("kubernetes");
     #[cfg(feature = "kube")]
     let is_knative = kube_watch::knative::detected() && !env.text(PLATFORM).starts_with("file:");
     #[cfg(not(feature = "kube"))]
     let is_knative = false;
     let is_in_cluster = is_kubernetes || is_knative;
+    for message in unknown_flags {
+        // Knative's Deployment may pass the flags of its own activator, such as those of klog.
+        if is_knative { env.warn(format!("ignoring {message}")) } else { env.fault(message) }
+    }
 
     // Two activators on one machine then differ by one flag.
     let has_one_port = flags::LISTEN.read(&mut env).is_some() && env.text("ZEROSCALE_HTTP2_PORT").is_empty();
@@ -101,13 +105,10 @@ pub(crate) fn read() -> Result<Startup, ConfigErrors> {
     env.finish(Startup { settings, memory_limit, platform, warnings })
 }
 
-/// Returns the variables with the flags' values. Released versions ignore all arguments, so a mistake is only a warning.
-fn environment() -> Env {
+/// Returns the variables with the flags' values, and a message for each unknown flag.
+fn environment() -> (Env, Vec<String>) {
     let mut env = Env::new(std::env::vars_os());
-    let mistakes = flags::apply(&FLAGS, flags::arguments(), &mut env, HELP);
-    for mistake in mistakes.unknown.into_iter().chain(mistakes.invalid) {
-        env.warn(format!("ignoring {mistake}"));
-    }
+    let unknown = flags::apply(&FLAGS, flags::arguments(), &mut env, HELP);
     flags::pass_on_listen(&mut env, "ZEROSCALE_HTTP_PORT");
     if let Some(path) = flags::SNAPSHOTS.read(&mut env) {
         // The autoscaler may share this environment, and it names the platform without the path.
@@ -116,5 +117,5 @@ fn environment() -> Env {
         }
         flags::SNAPSHOTS.pass_on(&mut env, PLATFORM, format!("file:{path}"));
     }
-    env
+    (env, unknown)
 }

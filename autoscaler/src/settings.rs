@@ -246,7 +246,7 @@ fn read_platform(env: &mut Env, compat: Compat) -> Platform {
         return Platform::Kubernetes(Box::new(crate::on_kubernetes::read(env, compat)));
     }
     // The activator may share this environment, and it names the file platform as `file:PATH`.
-    let is_file_platform = name.is_empty() || name.starts_with("file");
+    let is_file_platform = name.is_empty() || name == "file" || name.starts_with("file:");
     if !is_file_platform {
         env.fault(format!("{PLATFORM}: `{name}` is not a platform of this build; see --help"));
     }

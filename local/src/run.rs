@@ -31,7 +31,9 @@ async fn serve(
 ) -> anyhow::Result<ExitCode> {
     let signals = Signals::new()?;
     let sockets = Sockets::inherit()?;
-    instance::environment::apply("run", &mut Env::new(std::env::vars_os()), &mut settings);
+    let mut env = Env::new(std::env::vars_os());
+    instance::environment::apply("run", &mut env, &mut settings);
+    env.finish(()).map_err(|errors| anyhow::anyhow!("{errors}"))?;
     let listeners = if flags.worker { Vec::new() } else { sockets.all(flags.instance.listen)? };
     let state = State::of_run(&flags.instance, &settings);
     let revision = settings.services[0].revision.clone();

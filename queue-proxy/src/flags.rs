@@ -4,7 +4,7 @@
 use crate::HELP;
 use model::duration;
 use runtime::config::env::Env;
-use runtime::config::flags::{self, Flag, Mistakes};
+use runtime::config::flags::{self, Flag};
 
 const MAIN_PORT: &str = "QUEUE_SERVING_PORT";
 const REVISION: &str = "SERVING_REVISION";
@@ -27,8 +27,9 @@ const FLAGS: [Flag; 14] = [
 ];
 
 /// Sets the variables of the flags in `arguments`, and passes the shared addresses on to the sidecar's own variables.
-pub(crate) fn apply(arguments: Vec<String>, env: &mut Env) -> Mistakes {
-    let mistakes = flags::apply(&FLAGS, arguments, env, HELP);
+/// Returns a message for each unknown flag.
+pub(crate) fn apply(arguments: Vec<String>, env: &mut Env) -> Vec<String> {
+    let unknown = flags::apply(&FLAGS, arguments, env, HELP);
     flags::pass_on_listen(env, MAIN_PORT);
     if let Some(url) = flags::AUTOSCALER.read(env) {
         match url.strip_prefix("grpc://") {
@@ -42,7 +43,7 @@ pub(crate) fn apply(arguments: Vec<String>, env: &mut Env) -> Mistakes {
         env.set("SERVING_NAMESPACE", namespace.to_owned());
         env.set(REVISION, name.to_owned());
     }
-    mistakes
+    unknown
 }
 
 /// Accepts any string of digits. The number's range is checked when its variable is read.
@@ -81,10 +82,10 @@ pub(crate) fn with_flag_hint(error: &str) -> String {
 mod tests {
     use super::*;
 
-    fn applied(arguments: &str) -> (Env, Mistakes) {
+    fn applied(arguments: &str) -> (Env, Vec<String>) {
         let mut env = Env::new([("USER_PORT".into(), "1".into()), ("ZEROSCALE_BIND".into(), "::1".into())]);
-        let mistakes = apply(arguments.split(' ').map(str::to_owned).collect(), &mut env);
-        (env, mistakes)
+        let unknown = apply(arguments.split(' ').map(str::to_owned).collect(), &mut env);
+        (env, unknown)
     }
 
     #[test]
@@ -108,9 +109,9 @@ mod tests {
             ("--access-log 0", "ZEROSCALE_ACCESS_LOG", "false"),
         ] {
             for arguments in [arguments, &arguments.replace(' ', "=")] {
-                let (env, mistakes) = applied(arguments);
+                let (env, unknown) = applied(arguments);
                 assert_eq!(env.raw(variable), Some(value), "{arguments}");
-                assert!(mistakes.unknown.is_empty() && mistakes.invalid.is_empty(), "{arguments}");
+                assert!(unknown.is_empty() && !env.has_faults(), "{arguments}");
             }
         }
     }
@@ -118,10 +119,10 @@ mod tests {
     #[test]
     fn an_invalid_value_is_refused_by_the_name_of_its_flag() {
         for arguments in ["--app-port http", "--listen nowhere", "--queue-depth -1", "--timeout 500ms", "--timeout"] {
-            let errors = applied(arguments).1.invalid;
-            assert!(errors[0].starts_with(arguments.split(' ').next().unwrap()), "{errors:?}");
+            let errors = applied(arguments).0.finish(()).unwrap_err();
+            assert!(errors.lines()[0].starts_with(arguments.split(' ').next().unwrap()), "{errors:?}");
         }
-        let unknown = applied("--timeot 1s --timeout 1s 9000").1.unknown;
+        let unknown = applied("--timeot 1s --timeout 1s 9000").1;
         assert_eq!(unknown, ["--timeot: unknown flag; did you mean --timeout?", "9000: unknown flag; see --help"]);
     }
 }

@@ -42,16 +42,13 @@ pub(crate) struct Startup {
 /// Returns one line for each invalid setting.
 pub(crate) fn read() -> Result<Startup, Vec<String>> {
     let mut env = Env::new(std::env::vars_os());
-    let mistakes = flags::apply(runtime::config::flags::arguments(), &mut env);
+    let unknown = flags::apply(runtime::config::flags::arguments(), &mut env);
     // Every controller sets the pod's IP address.
     let is_standalone = env.is_standalone("SERVING_POD_IP");
     if is_standalone {
         env.start_by_hand(&STANDALONE_DEFAULTS);
     }
-    for error in mistakes.invalid {
-        env.fault(error);
-    }
-    for error in mistakes.unknown {
+    for error in unknown {
         // In a pod, an unknown argument may be meant for Knative's sidecar.
         if is_standalone { env.fault(error) } else { env.warn(error) }
     }

@@ -240,8 +240,8 @@ fn read_observability(env: &mut Env, compat: Compat) -> request_telemetry::Confi
     config
 }
 
-/// Reads the ports, and reports an error for two ports with the same number. If the metrics port is one of the two,
-/// it stays closed instead, and `observe` gets a notice and loses its Prometheus exporter.
+/// Reads the ports, and reports an error for two ports with the same number. If the default metrics port is one of the
+/// two, it stays closed instead, and `observe` gets a notice and loses its Prometheus exporter.
 fn read_ports(env: &mut Env, compat: Compat, observe: &mut request_telemetry::Config) -> Ports {
     // Knative opens the metrics port only if a ConfigMap enables it.
     let default_metrics_port = match compat {
@@ -271,8 +271,12 @@ fn read_ports(env: &mut Env, compat: Compat, observe: &mut request_telemetry::Co
     if let Some(port) = ports.metrics
         && let Some(owner) = find_port_owner(&variables, port)
     {
-        let notice = format!("METRICS_PROMETHEUS_PORT: {port} is taken by {owner}; the metrics port stays closed");
-        observe.notices.push(notice);
+        let problem = format!("METRICS_PROMETHEUS_PORT: {port} is taken by {owner}");
+        if ports.metrics == default_metrics_port {
+            observe.notices.push(format!("{problem}; the metrics port stays closed"));
+        } else {
+            env.fault(problem);
+        }
         ports.metrics = None;
         if matches!(observe.metrics, Metrics::Prometheus(_)) {
             observe.metrics = Metrics::Off;
@@ -281,18 +285,13 @@ fn read_ports(env: &mut Env, compat: Compat, observe: &mut request_telemetry::Co
     ports
 }
 
-/// Returns the metrics port that the user has set. An invalid value only adds a notice to `observe`.
-fn read_metrics_port(env: &Env, observe: &mut request_telemetry::Config) -> Option<u16> {
+/// Returns the metrics port that the user has set.
+fn read_metrics_port(env: &mut Env, observe: &request_telemetry::Config) -> Option<u16> {
     // With Prometheus as the exporter, `observe` has read `METRICS_PROMETHEUS_PORT` already.
     if let Metrics::Prometheus(listener) = &observe.metrics {
         return Some(listener.port);
     }
-    let text = env.text("METRICS_PROMETHEUS_PORT");
-    let port = text.parse().ok();
-    if port.is_none() && !text.is_empty() {
-        observe.notices.push(format!("METRICS_PROMETHEUS_PORT: `{text}` is not a port; ignoring it"));
-    }
-    port
+    env.own("METRICS_PROMETHEUS_PORT", request_telemetry::config::prometheus_port).flatten()
 }
 
 /// Returns the name of the first variable that is set to `port`. Port 0 has no owner, because the system chooses it.

@@ -125,15 +125,17 @@ fn our_own_settings_are_read() {
 }
 
 #[test]
-fn a_bad_telemetry_setting_is_only_a_notice() {
+fn a_bad_telemetry_setting_is_refused() {
     for (name, value) in [
         ("METRICS_PROMETHEUS_PORT", "http"),
         ("METRICS_PROMETHEUS_PORT", "8012"),
         ("OBSERVABILITY_CONFIG", "{"),
         ("OBSERVABILITY_CONFIG", r#"{"metrics":{"protocol":"carrier-pigeon"}}"#),
-        ("OBSERVABILITY_CONFIG", r#"{"tracing":{"protocol":"grpc","endpoint":"gopher://x"}}"#),
     ] {
-        let notices = with(&[(name, value)], &[]).unwrap().observe.notices;
-        assert!(notices.len() == 1 && notices[0].contains(name), "{name}={value}: {notices:?}");
+        let errors = with(&[(name, value)], &[]).err().expect(value);
+        assert!(errors.len() == 1 && errors[0].contains(name), "{name}={value}: {errors:?}");
     }
+    // OpenTelemetry asks an exporter not to fail its program, and Knative's does not.
+    let unusable = [("OBSERVABILITY_CONFIG", r#"{"tracing":{"protocol":"grpc","endpoint":"gopher://x"}}"#)];
+    assert_eq!(with(&unusable, &[]).unwrap().observe.notices.len(), 1);
 }

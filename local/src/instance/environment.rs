@@ -7,15 +7,15 @@ use model::compat::Compat;
 use request_telemetry::Component;
 use request_telemetry::config::{Metrics, Rules};
 use runtime::config::env::Env;
-use runtime::config::flags::{ACCESS_LOG, Flag, LISTEN, LOG_FORMAT, LOG_LEVEL};
+use runtime::config::flags::{ACCESS_LOG, Flag};
 
-/// Returns a shared flag's variable for clap, unless clap would refuse its value. [`apply`] then warns of it.
-pub(super) fn if_valid(flag: &Flag) -> Option<&'static str> {
-    let is_valid = std::env::var_os(flag.variable).is_none_or(|value| (flag.parse)(&value.to_string_lossy()).is_ok());
-    is_valid.then_some(flag.variable)
+/// Returns a shared flag's variable for clap, which would refuse an empty one. That counts as unset.
+pub(super) fn unless_empty(flag: &Flag) -> Option<&'static str> {
+    std::env::var_os(flag.variable).is_none_or(|value| !value.is_empty()).then_some(flag.variable)
 }
 
-/// Adds the telemetry to `settings`, and warns of each variable that `command` does not act on.
+/// Adds the telemetry to `settings`, and warns of each variable that `command` does not act on. The invalid ones
+/// become faults of `env`.
 pub(crate) fn apply(command: &str, env: &mut Env, settings: &mut Settings) {
     env.start_by_hand(&[]);
     settings.access_log |= ACCESS_LOG.read_switch(env);
@@ -28,9 +28,6 @@ pub(crate) fn apply(command: &str, env: &mut Env, settings: &mut Settings) {
         env.warn("OBSERVABILITY_CONFIG: metrics: no port opens without --metrics-listen");
     }
 
-    for flag in [LISTEN, LOG_LEVEL, LOG_FORMAT] {
-        flag.read(env);
-    }
     let mut names = String::from("OBSERVABILITY_CONFIG");
     let cli = Cli::command();
     for flag in cli.find_subcommand(command).into_iter().flat_map(clap::Command::get_arguments) {

@@ -1,6 +1,6 @@
 //! The flags that `run` and `up` share.
 
-use super::environment::if_valid;
+use super::environment::unless_empty;
 use super::setting_flags::{SHARED, SettingFlags};
 use crate::cli::duration;
 use activator::memory_limit::parse as parse_memory_limit;
@@ -19,7 +19,7 @@ use std::time::Duration;
 #[command(mut_arg("retention", |flag| flag.conflicts_with("sleep_after")))]
 pub(crate) struct InstanceFlags {
     /// Address to listen on: 8080 (loopback), :8080 (all interfaces) or IP:PORT; port 0 picks a free port
-    #[arg(long, value_name = "ADDR", default_value = "127.0.0.1:8080", env = if_valid(&LISTEN), value_parser = listen_address)]
+    #[arg(long, value_name = "ADDR", default_value = "127.0.0.1:8080", env = unless_empty(&LISTEN), value_parser = listen_address)]
     pub(crate) listen: SocketAddr,
 
     /// Stop a service's last pod this long after its last request (1s or more) [default: the stable window, 60s]
@@ -100,10 +100,10 @@ pub(crate) struct InstanceFlags {
     #[arg(long, help_heading = "Runtime")]
     pub(crate) access_log: bool,
     /// Log format
-    #[arg(long, value_name = "FORMAT", value_enum, ignore_case = true, default_value_t = LogFormat::Text, env = if_valid(&LOG_FORMAT), help_heading = "Runtime")]
+    #[arg(long, value_name = "FORMAT", value_enum, ignore_case = true, default_value_t = LogFormat::Text, env = unless_empty(&LOG_FORMAT), help_heading = "Runtime")]
     pub(crate) log_format: LogFormat,
     /// Log level: error, warn, info, debug or trace
-    #[arg(long, value_name = "LEVEL", default_value = "info", env = if_valid(&LOG_LEVEL), help_heading = "Runtime")]
+    #[arg(long, value_name = "LEVEL", default_value = "info", env = unless_empty(&LOG_LEVEL), help_heading = "Runtime")]
     pub(crate) log_level: String,
 }
 

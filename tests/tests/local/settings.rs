@@ -82,7 +82,9 @@ async fn each_documented_setting_draws_a_message_when_it_is_misspelled() {
         for flag in flags {
             let wrong = [misspell(flag, &mut random)];
             let folder = tempfile::tempdir().unwrap();
-            program.start(folder.path(), &wrong, &[]).logged(&wrong[0]).await;
+            let process = program.start(folder.path(), &wrong, &[]);
+            process.logged(&wrong[0]).await;
+            assert_ne!(process.exit_code().await, 0, "{} {wrong:?}", program.name);
         }
     }
 }
@@ -106,7 +108,6 @@ async fn a_setting_that_does_not_apply_draws_a_warning_and_the_program_starts() 
     for (name, variable, value) in [
         ("queue-proxy", "ZEROSCALE_QUEUE_DEPTH", "5"),
         ("queue-proxy", "ZEROSCALE_CERT_DIR", "none"),
-        ("queue-proxy", "ZEROSCALE_LOG_LEVEL", "loud"),
         ("queue-proxy", "ZEROSCALE_AUTOSCALER", "ws://localhost:8080"),
         ("queue-proxy", "METRICS_PROMETHEUS_PORT", "9464"),
         ("queue-proxy", "QUEUE_PROXY_TLS_MIN_VERSION", "1.2"),
@@ -117,16 +118,43 @@ async fn a_setting_that_does_not_apply_draws_a_warning_and_the_program_starts() 
         ("activator", "OTEL_TRACE_SAMPLER", "always_off"),
         ("activator", "ZEROSCALE_HTTPS_PORT", "8443"),
         ("activator", "ZEROSCALE_TOKEN_FILE", "token"),
-        ("autoscaler", "ZEROSCALE_BIND", "nowhere"),
         ("autoscaler", "ZEROSCALE_BUCKETS", "2"),
         ("autoscaler", "OBSERVABILITY_CONFIG", "{}"),
-        ("zeroscale run", "ZEROSCALE_LOG_FORMAT", "xml"),
         ("zeroscale run", "ZEROSCALE_PROXY_PROTOCOL_FROM", "10.0.0.0/8"),
         ("zeroscale up", "ZEROSCALE_SLEEP_AFTER", "5m"),
     ] {
         let program = PROGRAMS.iter().find(|program| program.name == name).unwrap();
         let log = program.log(&[(variable.to_owned(), value)]).await;
         assert!(log.lines().any(|line| line.contains(variable) && line.contains("has no effect")), "{variable}: {log}");
+    }
+}
+
+#[tokio::test]
+async fn an_invalid_setting_ends_the_program_with_a_message() {
+    const INVALID: &str = "127.0.0.1:80:x";
+    for program in PROGRAMS {
+        let help = program.help("--help");
+        let documented = names_in(&help);
+        let refuses = async |flags: &[String], variables: &[(String, &str)]| {
+            let folder = tempfile::tempdir().unwrap();
+            let process = program.start(folder.path(), flags, variables);
+            process.logged(INVALID).await;
+            assert_ne!(process.exit_code().await, 0, "{} {flags:?} {variables:?}", program.name);
+        };
+        for name in ["bind", "ingress-bind", "metrics-listen", "access-log", "log-level", "log-format", "platform"] {
+            let flag = format!("--{name}");
+            // The last flag applies, and it overrides its variable.
+            if program.flags.contains(&flag) {
+                continue;
+            }
+            if documented.iter().any(|known| *known == flag) {
+                refuses(&[format!("{flag}={INVALID}")], &[]).await;
+            }
+            let variable = format!("ZEROSCALE_{}", name.replace('-', "_").to_uppercase());
+            if documented.iter().any(|known| *known == variable) {
+                refuses(&[], &[(variable, INVALID)]).await;
+            }
+        }
     }
 }
 

@@ -9,17 +9,12 @@ const BACKEND: &str = "SERVING_REQUEST_METRICS_BACKEND";
 const NO_CONFIG: (&str, &str) = (CONFIG, "");
 
 #[tokio::test]
-async fn a_bad_telemetry_setting_is_a_warning_that_names_it() {
+async fn a_telemetry_setting_that_knative_starts_with_is_a_warning_that_names_it() {
     let app = app().await;
     let app_port = app.port().to_string();
     for variables in [
-        &[(CONFIG, "{")][..],
-        &[(CONFIG, r#"{"tracing":{"protocol":"zipkin"}}"#)],
-        &[(CONFIG, r#"{"requestMetrics":{"protocol":"prometheus","endpoint":"nonsense"}}"#)],
-        &[(CONFIG, r#"{"requestMetrics":{"protocol":"grpc","endpoint":"a b"}}"#), STRICT],
-        &[("METRICS_PROMETHEUS_PORT", "http"), PROMETHEUS],
+        &[(CONFIG, r#"{"requestMetrics":{"protocol":"grpc","endpoint":"a b"}}"#), STRICT][..],
         &[("METRICS_PROMETHEUS_PORT", &app_port), PROMETHEUS],
-        &[("METRICS_PROMETHEUS_TLS_KEY", "/tls.key"), PROMETHEUS],
         &[("AGGREGATE_PROMETHEUS_METRICS_PORT", "9088")],
         &[(BACKEND, "opencensus"), NO_CONFIG],
         &[("TRACING_CONFIG_BACKEND", "zipkin"), (BACKEND, ""), NO_CONFIG],
@@ -31,8 +26,18 @@ async fn a_bad_telemetry_setting_is_a_warning_that_names_it() {
 }
 
 #[test]
-fn strict_mode_exits_on_a_malformed_config_like_knative() {
-    assert_eq!(SidecarProcess::run(&[(CONFIG, "{"), STRICT], &[]).0, 1);
+fn an_invalid_telemetry_setting_is_fatal_as_in_knative() {
+    for variables in [
+        &[(CONFIG, "{")][..],
+        &[(CONFIG, "{"), STRICT],
+        &[(CONFIG, r#"{"tracing":{"protocol":"zipkin"}}"#)],
+        &[(CONFIG, r#"{"requestMetrics":{"protocol":"prometheus","endpoint":"nonsense"}}"#)],
+        &[("METRICS_PROMETHEUS_PORT", "http"), PROMETHEUS],
+        &[("METRICS_PROMETHEUS_TLS_KEY", "/tls.key"), PROMETHEUS],
+    ] {
+        let (status, lines) = SidecarProcess::run(variables, &[]);
+        assert!(status == 1 && lines.concat().contains(variables[0].0), "{variables:?}: {lines:?}");
+    }
 }
 
 #[tokio::test]

@@ -13,9 +13,12 @@ impl ConfigErrors {
         ConfigErrors::default()
     }
 
-    /// Adds an error, replacing line breaks with spaces.
+    /// Adds an error once, replacing line breaks with spaces.
     pub fn add(&mut self, line: impl Into<String>) {
-        self.lines.push(line.into().replace(['\n', '\r'], " "));
+        let line = line.into().replace(['\n', '\r'], " ");
+        if !self.lines.contains(&line) {
+            self.lines.push(line);
+        }
     }
 
     /// True when there is none.

@@ -27,21 +27,11 @@ pub const LOG_FORMAT: Flag = Flag { name: "--log-format", variable: "ZEROSCALE_L
 pub const ACCESS_LOG: Flag = Flag { name: "--access-log", variable: "ZEROSCALE_ACCESS_LOG", parse: boolean };
 
 impl Flag {
-    /// Reads the variable. An invalid value from the environment draws only a warning, because some released programs
-    /// ignore the variable, and must still start.
+    /// Reads the variable. An invalid value is a fault, under the name that the user wrote.
     pub fn read(&self, env: &mut Env) -> Option<String> {
         let text = env.raw(self.variable).filter(|text| !text.is_empty())?;
-        match (self.parse)(text) {
-            Ok(value) => Some(value),
-            Err(error) if env.is_from_flag(self.variable) => {
-                env.fault(format!("{}: {error}", self.name));
-                None
-            }
-            Err(error) => {
-                env.has_no_effect(&[self.variable], &format!("because {error}"));
-                None
-            }
-        }
+        let written = if env.is_from_flag(self.variable) { self.name } else { self.variable };
+        (self.parse)(text).map_err(|error| env.fault(format!("{written}: {error}"))).ok()
     }
 
     pub fn read_switch(&self, env: &mut Env) -> bool {
@@ -111,16 +101,10 @@ pub fn pass_on_listen(env: &mut Env, port_variable: &str) {
     }
 }
 
-/// The messages about the arguments that [`apply`] could not use.
-#[derive(Default)]
-pub struct Mistakes {
-    pub unknown: Vec<String>,
-    pub invalid: Vec<String>,
-}
-
-/// Sets the variables of the flags in `arguments`. `help` has the names to suggest for an unknown flag.
-pub fn apply(flags: &[Flag], arguments: Vec<String>, env: &mut Env, help: &str) -> Mistakes {
-    let mut mistakes = Mistakes::default();
+/// Sets the variables of the flags in `arguments`. Returns a message for each unknown flag, which may be meant for the
+/// program of Knative's that this one replaces. `help` has the names to suggest.
+pub fn apply(flags: &[Flag], arguments: Vec<String>, env: &mut Env, help: &str) -> Vec<String> {
+    let mut unknown = Vec::new();
     let mut arguments = arguments.into_iter().peekable();
     while let Some(argument) = arguments.next() {
         let (name, value) = match argument.split_once('=') {
@@ -129,7 +113,7 @@ pub fn apply(flags: &[Flag], arguments: Vec<String>, env: &mut Env, help: &str) 
         };
         let Some(flag) = flags.iter().find(|flag| flag.name == name) else {
             let advice = unused::advice(name, unused::names_in(help));
-            mistakes.unknown.push(format!("{}: unknown flag; {advice}", name.escape_default()));
+            unknown.push(format!("{}: unknown flag; {advice}", name.escape_default()));
             continue;
         };
         let parsed = match value.as_deref() {
@@ -139,10 +123,10 @@ pub fn apply(flags: &[Flag], arguments: Vec<String>, env: &mut Env, help: &str) 
         };
         match parsed {
             Ok(value) => env.set_by_flag(flag.name, flag.variable, value),
-            Err(error) => mistakes.invalid.push(format!("{name}: {error}")),
+            Err(error) => env.fault(format!("{name}: {error}")),
         }
     }
-    mistakes
+    unknown
 }
 
 /// Returns the process's arguments, without the program's name.

@@ -20,6 +20,7 @@ use runtime::config::env::Env;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::time::Duration;
 use variables::Variables;
+pub use variables::prometheus_port;
 
 /// The default metrics export interval.
 const EXPORT_EVERY: Duration = Duration::from_secs(60);
@@ -149,20 +150,15 @@ impl Config {
         text: &str,
         variable: impl Fn(&str) -> Option<String>,
     ) -> Result<Config, Vec<String>> {
-        let (config, errors) = Config::parse_lenient(component, text, &variable, Rules::Knative);
+        let (config, errors) = Config::parse_with(component, text, &variable, Rules::Knative);
         if errors.is_empty() { Ok(config) } else { Err(errors) }
     }
 
-    /// [`Config::from_env`] under any rules. Strict mode always has Knative's.
+    /// [`Config::parse`] under any rules, with its errors as faults of `env`. Strict mode always has Knative's.
     pub fn read(component: Component, text: &str, env: &mut Env, compat: Compat, rules: Rules) -> Config {
         let rules = if compat == Compat::Strict { Rules::Knative } else { rules };
-        let (mut config, errors) =
-            Config::parse_lenient(component, text, &|name| env.raw(name).map(str::to_owned), rules);
-        if compat == Compat::Strict || env.has_faults() {
-            errors.into_iter().for_each(|error| env.fault(error));
-        } else {
-            config.notices.extend(errors.iter().map(|error| format!("{error}; starting without this setting")));
-        }
+        let (config, errors) = Config::parse_with(component, text, &|name| env.raw(name).map(str::to_owned), rules);
+        errors.into_iter().for_each(|error| env.fault(error));
         config
     }
 
@@ -177,7 +173,7 @@ impl Config {
     }
 
     /// The valid settings, and an error for each of the others.
-    fn parse_lenient(
+    fn parse_with(
         component: Component,
         text: &str,
         variable: &dyn Fn(&str) -> Option<String>,

@@ -150,6 +150,7 @@ impl<'a> Variables<'a> {
         (self.get)(name).filter(|value| !value.is_empty())
     }
 
+    /// OpenTelemetry's SDKs, and so Knative's programs, ignore an invalid number.
     fn number<T: std::str::FromStr>(&mut self, name: &str) -> Option<T> {
         let value = self.get(name)?;
         let number = value.trim().parse().ok();
@@ -241,7 +242,9 @@ impl<'a> Variables<'a> {
 
     pub(super) fn listener(&mut self, host: String, port: u16) -> Listener {
         let host = self.get("METRICS_PROMETHEUS_HOST").unwrap_or(host);
-        let port = self.number("METRICS_PROMETHEUS_PORT").unwrap_or(port);
+        let given = self.get("METRICS_PROMETHEUS_PORT").map_or(Ok(None), |text| prometheus_port(&text));
+        let given = given.map_err(|error| self.errors.push(format!("METRICS_PROMETHEUS_PORT: {error}")));
+        let port = given.ok().flatten().unwrap_or(port);
         let certificate = self.get(TLS_CERT);
         let key = self.get(TLS_KEY);
         if certificate.is_some() != key.is_some() {
@@ -284,6 +287,18 @@ impl<'a> Variables<'a> {
         }
         pairs
     }
+}
+
+/// Parses `METRICS_PROMETHEUS_PORT`. Returns `None` for the URL that Kubernetes puts there for a Service named
+/// `metrics-prometheus`.
+///
+/// # Errors
+/// If it is no port.
+pub fn prometheus_port(text: &str) -> Result<Option<u16>, String> {
+    if text.starts_with("tcp://") {
+        return Ok(None);
+    }
+    text.trim().parse().map(Some).map_err(|_| format!("`{text}` is not a port"))
 }
 
 /// OTLP's own default.

@@ -2,7 +2,6 @@
 
 use super::super::observed::{Held, Observed, holds};
 use super::{Check, check};
-use model::compat::Compat;
 
 pub(super) const CHECKS: &[Check] = &[
     check("start-bad-integer", "it ends with 1 and names the variable", |seen| {
@@ -11,13 +10,8 @@ pub(super) const CHECKS: &[Check] = &[
     check("start-empty-int", "it ends with 1 and names the variable", |seen| {
         ends_naming(seen, &["CONTAINER_CONCURRENCY"])
     }),
-    check("start-bad-observability", "it names the variable, and ends with 1 only in strict mode", |seen| {
-        if seen.mode == Compat::Strict {
-            return ends_naming(seen, &["OBSERVABILITY_CONFIG"]);
-        }
-        let exit = seen.nth("wait_exit", 0)?;
-        holds(exit.is("running"), || format!("it ended: {}", exit.shown()))?;
-        stderr_names(seen, &["OBSERVABILITY_CONFIG"])
+    check("start-bad-observability", "it ends with 1 and names the variable", |seen| {
+        ends_naming(seen, &["OBSERVABILITY_CONFIG"])
     }),
     check("probe-bad-json", "it ends with 1 and names the probe", |seen| {
         ends_naming(seen, &["SERVING_READINESS_PROBE", "readiness probe"])
