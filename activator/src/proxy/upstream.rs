@@ -6,12 +6,13 @@ use super::offer::{self, Handback};
 use crate::revision::pods::Pod;
 use crate::revision::{passthrough, plain};
 use crate::routing::filters::Matched;
-use http::Version;
+use http::{StatusCode, Version};
 use http_proxy::admission::limiter::{Permit, RequeueCause};
 use http_proxy::body::deadline::Deadlines;
 use http_proxy::body::replay::ReplayBody;
 use http_proxy::client::delivery::Delivery;
 use http_proxy::client::{Received, SendError};
+use http_proxy::message::headers;
 use http_proxy::message::name::Name;
 use http_proxy::message::offer::Offer;
 use http_proxy::message::reason_code::ReasonCode;
@@ -21,6 +22,7 @@ use http_proxy::protocol::cause::Cause;
 use http_proxy::protocol::h1::{Break, Hold};
 use http_proxy::server::abandoned::AbandonGuard;
 use http_proxy::server::refusal::Refusal;
+use http_proxy::server::tunnel::check_upgrade;
 use model::moment::Moment;
 use model::revision::Timeouts;
 use model::service::Protocol;
@@ -133,6 +135,12 @@ impl Attempt {
             && let Some(handback) = offer::handback(&reply.head, nonce.as_bytes())
         {
             return self.handed_back(ctx, handback);
+        }
+        if reply.head.status() == StatusCode::SWITCHING_PROTOCOLS {
+            let offered = ctx.request.upgrade.as_ref().and(headers::upgrade_protocol(&ctx.request.head));
+            if let Err(refusal) = check_upgrade(offered, &reply.head) {
+                return AttemptOutcome::Error { refusal, pod_failure: None };
+            }
         }
         let now = Instant::now();
         let moment = clock::at(now);

@@ -2,7 +2,7 @@
 //! until both ends of an upgraded connection have closed.
 
 use super::context::RequestContext;
-use super::receive::{InboundRequest, RequestedUpgrade};
+use super::receive::InboundRequest;
 use super::reject::{Rejection, reject};
 use crate::lease;
 use crate::sidecar::Sidecar;
@@ -17,12 +17,9 @@ use http_proxy::message::fields::Fields;
 use http_proxy::message::grpc_status;
 use http_proxy::message::headers;
 use http_proxy::message::name::Name;
-use http_proxy::message::reason_code::ReasonCode;
 use http_proxy::message::response::Reply;
-use http_proxy::message::upgrade::upgrade_offers;
-use http_proxy::server::refusal::Refusal;
 use http_proxy::server::tunnel;
-use http_proxy::server::tunnel::{TunnelOptions, open_tunnel};
+use http_proxy::server::tunnel::{TunnelOptions, check_upgrade, open_tunnel};
 use runtime::clock;
 use tokio::time::Instant;
 
@@ -42,7 +39,7 @@ pub(super) fn respond(mut ctx: RequestContext<'_>, request: InboundRequest, repl
     let grpc_status = grpc_status::code_in_head(&head);
     ctx.note_response(status, grpc_status.filter(|_| head.version == Version::HTTP_2), clock::at(now));
     let is_switching = head.status() == StatusCode::SWITCHING_PROTOCOLS;
-    if is_switching && let Err(refusal) = check_upgrade(request.upgrade.as_deref(), &head) {
+    if is_switching && let Err(refusal) = check_upgrade(request.upgrade.as_ref().map(|it| &*it.protocols), &head) {
         return reject(ctx, Rejection::Refused(refusal));
     }
     let is_from_app = true;
@@ -87,18 +84,4 @@ fn tunnel_options(sidecar: &Sidecar, response_headers: &Fields) -> TunnelOptions
         stream: None,
         revision: Some(sidecar.config.revision.clone()),
     }
-}
-
-/// Checks that the app switches only to protocols that the client offered. The error's message is Knative's.
-fn check_upgrade(upgrade: Option<&RequestedUpgrade>, response_headers: &Fields) -> Result<(), Refusal> {
-    let offered = upgrade.map_or(&[][..], |upgrade| &upgrade.protocols);
-    let chosen = headers::upgrade_protocol(response_headers).unwrap_or_default();
-    let is_offered = |protocol: &[u8]| upgrade_offers(offered).any(|offer| offer.eq_ignore_ascii_case(protocol));
-    if !chosen.is_empty() && upgrade_offers(chosen).all(is_offered) {
-        return Ok(());
-    }
-    let chosen = String::from_utf8_lossy(chosen);
-    let offered = String::from_utf8_lossy(offered);
-    let text = format!("backend tried to switch protocol \"{chosen}\" when \"{offered}\" was requested");
-    Err(Refusal::because(ReasonCode::BadAnswer, text))
 }

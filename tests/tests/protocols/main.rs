@@ -1,5 +1,6 @@
 //! HTTP/1, HTTP/2, WebSocket and gRPC through the sidecar, with and without an activator.
 
+mod bad_responses;
 mod bystanders;
 mod closing;
 mod connections;

@@ -41,8 +41,16 @@ impl Setup {
             return Setup::run(protocol, reaches_app_by_http2).await;
         }
         let (app, process) = streamapp::spawn();
-        let pids = vec![process.pid()];
-        let mut setup = Setup { address: app, app, reaches_app_by_http2, pids, _running: vec![Box::new(process)] };
+        let mut setup = Setup::in_front_of(app, way, protocol).await;
+        setup.pids.insert(0, process.pid());
+        setup._running.insert(0, Box::new(process));
+        setup
+    }
+
+    /// Starts the proxies of any way but [`Way::Run`] for an app that runs already.
+    pub(crate) async fn in_front_of(app: SocketAddr, way: Way, protocol: &str) -> Setup {
+        let reaches_app_by_http2 = protocol != "http1";
+        let mut setup = Setup { address: app, app, reaches_app_by_http2, pids: Vec::new(), _running: Vec::new() };
         if way == Way::Ingress {
             let protocol = if reaches_app_by_http2 { "h2c" } else { "http1" };
             let port = closed_address();

@@ -3,12 +3,16 @@
 
 use crate::body::Guard;
 use crate::body::quiet::OpenStream;
+use crate::message::fields::Fields;
+use crate::message::headers;
 use crate::message::reason_code::ReasonCode;
+use crate::message::upgrade::upgrade_offers;
 use crate::protocol::h1::{OnUpgrade, Upgraded};
 use crate::protocol::websocket::Frames;
 use crate::scheduling::wheel::Wheel;
 use crate::scheduling::when_woken::when_woken;
 use crate::server::graceful_close::GracefulClose;
+use crate::server::refusal::Refusal;
 use crate::server::worker::Worker;
 use model::revision::RevisionId;
 use parking_lot::Mutex;
@@ -52,6 +56,24 @@ pub const LAST_WORDS: Duration = Duration::from_millis(500);
 const HALF_CLOSED: Duration = Duration::from_secs(60);
 /// The same for a WebSocket, which has no half-closed state.
 const HALF_CLOSED_WEBSOCKET: Duration = Duration::from_secs(1);
+
+/// Checks that a 101 switches only to protocols that the client has `offered`.
+///
+/// # Errors
+/// The refusal to send in its place, with Knative's text.
+#[cold]
+pub fn check_upgrade(offered: Option<&[u8]>, response: &Fields) -> Result<(), Refusal> {
+    let offered = offered.unwrap_or_default();
+    let chosen = headers::upgrade_protocol(response).unwrap_or_default();
+    let is_offered = |protocol: &[u8]| upgrade_offers(offered).any(|offer| offer.eq_ignore_ascii_case(protocol));
+    if !chosen.is_empty() && upgrade_offers(chosen).all(is_offered) {
+        return Ok(());
+    }
+    let chosen = String::from_utf8_lossy(chosen);
+    let offered = String::from_utf8_lossy(offered);
+    let text = format!("backend tried to switch protocol \"{chosen}\" when \"{offered}\" was requested");
+    Err(Refusal::because(ReasonCode::BadAnswer, text))
+}
 
 /// Runs the tunnel as a task of `tunnels`. A drain ends it, for a WebSocket with a close frame; a stop drops it.
 pub fn open_tunnel(

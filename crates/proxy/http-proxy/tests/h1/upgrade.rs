@@ -75,19 +75,6 @@ async fn what_is_refused_or_not_asked_for_is_no_upgrade() {
 }
 
 #[tokio::test]
-async fn a_switch_that_nobody_asked_for_is_no_answer() {
-    let server = server(|_| async {
-        let mut response = full("");
-        *response.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
-        response
-    })
-    .await;
-    let mut client = Raw::connect(server.address).await;
-    client.say("GET / HTTP/1.1\r\nHost: h\r\n\r\n").await;
-    assert!(client.head().await.starts_with("HTTP/1.1 502 "));
-}
-
-#[tokio::test]
 async fn the_client_side_keeps_what_came_with_the_switch() {
     for (answer, method) in [("101 Switching Protocols", "GET"), ("200 OK", "CONNECT")] {
         let (address, script) = scripted_once(move |mut raw: Raw| async move {

@@ -300,12 +300,15 @@ where
                 Ok(Some(head)) => return Poll::Ready(Ok(head)),
                 Ok(None) => {}
             }
-            match std::task::ready!(wire.inbox.poll_fill(&mut wire.socket, cx)) {
-                Ok(0) if wire.inbox.bytes.is_empty() => return Poll::Ready(Err(broken("EOF", Break::BeforeAnswer))),
-                Ok(0) => return Poll::Ready(Err(broken("unexpected EOF", Break::Answer))),
-                Ok(_) => {}
-                Err(error) => return Poll::Ready(Err(broken(error.to_string(), Break::BeforeAnswer))),
-            }
+            let cause = match std::task::ready!(wire.inbox.poll_fill(&mut wire.socket, cx)) {
+                Ok(0) if wire.inbox.bytes.is_empty() => Cause::from("EOF"),
+                Ok(0) => Cause::from("unexpected EOF"),
+                Ok(_) => continue,
+                Err(error) => Cause::from(error.to_string()),
+            };
+            // A request whose response has begun was served, however the connection ends, so it is not retried.
+            let at = if wire.inbox.bytes.is_empty() { Break::BeforeAnswer } else { Break::Answer };
+            return Poll::Ready(Err(broken(cause, at)));
         }
     }
 }

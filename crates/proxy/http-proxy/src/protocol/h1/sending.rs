@@ -12,7 +12,6 @@ use crate::net::outbox::Outbox;
 use crate::net::socket::Socket;
 use crate::server::blocked_write::BlockedWrite;
 use bytes::Bytes;
-use http::StatusCode;
 use http_body::Body;
 use std::fmt::Display;
 use std::task::{Context, Poll, ready};
@@ -49,11 +48,7 @@ impl<B: Body<Data = Bytes, Error: Display> + Unpin> Sending<B> {
     /// Chooses the framing, and queues the head.
     #[inline]
     pub(super) fn new(link: &Link, mut traits: RequestTraits, reply: Reply<B>, idle_seconds: u32) -> Sending<B> {
-        let Reply { mut head, body } = reply;
-        if head.status().is_informational() && !traits.may_upgrade {
-            // No client could tell where such a response ends.
-            head.set_status(StatusCode::BAD_GATEWAY);
-        }
+        let Reply { head, body } = reply;
         let exact = body.size_hint().exact();
         let mut state = link.state();
         let is_reading = !state.decoder.is_done();
