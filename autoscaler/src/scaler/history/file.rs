@@ -187,6 +187,10 @@ impl Line {
         // A line without records replaces the whole history.
         let replaced_from = records.first().map_or(Moment::MIN, Row::at);
         history.truncate(replaced_from);
+        if history.records.is_empty() {
+            // Spare capacity counts toward the limit, and would cost a full history its oldest records.
+            history.records.reserve_exact(records.len().min(super::BYTES_MAX / size_of::<Record>()));
+        }
         let mut previous_end = history.newest_first().next().map_or(Moment::MIN, |record| record.last);
         for (index, row) in records.into_iter().enumerate() {
             let signals = signals.remove(&index);
