@@ -10,7 +10,7 @@ use crate::trigger::{Invalid, Trigger};
 use policy::signal::{Reading, TriggerValue};
 use runtime::backoff::Backoff;
 use std::convert::Infallible;
-use std::sync::{Arc, Once};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
@@ -48,8 +48,6 @@ struct Task {
     network: Network,
     /// Signals that the scaler has pushed `true`.
     pushed: Notify,
-    /// Each failed poll opens the source again, which must not repeat the warning.
-    clear_text_warning: Once,
 }
 
 /// A source, and the credentials to mask in its errors.
@@ -105,8 +103,7 @@ pub async fn run_except(
         let poller = poller.clone();
         let report = report.clone();
         let network = network.clone();
-        let task =
-            Task { poller, report, poll: *poll, network, pushed: Notify::new(), clear_text_warning: Once::new() };
+        let task = Task { poller, report, poll: *poll, network, pushed: Notify::new() };
         tasks.spawn(async move { tokio::join!(task.keep_polling(), task.keep_listening()) });
     }
     // A task only ends by panicking. Its readings then expire, which counts as failure.
@@ -170,16 +167,6 @@ impl Task {
     async fn open(&self) -> Result<Opened, String> {
         let Poller { namespace, name, .. } = &*self.poller;
         let settings = self.poller.settings(&self.poll).await.map_err(|invalid| invalid.to_string())?;
-        if let Some(advice) = settings.tls_advice() {
-            let trigger = &*self.poll.name;
-            self.clear_text_warning.call_once(|| {
-                tracing::warn!(
-                    service = name,
-                    trigger,
-                    "the trigger has certificates, but connects without TLS; {advice}"
-                );
-            });
-        }
         let secrets = settings.secrets();
         let source = settings.open(self.network.clone(), namespace, name).await;
         Ok(Opened { source: source.map_err(|failure| failure.text(&secrets))?, secrets, at: Instant::now() })

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tests::support::local::instance;
 use tests::support::*;
+use tokio::io::AsyncReadExt;
 
 const PASSWORD: &str = "s3cr3t-hunter2";
 
@@ -120,21 +121,16 @@ spec:
 
 #[tokio::test]
 #[ignore = "needs Redis"]
-async fn certificates_without_tls_get_a_warning_and_the_trigger_works() {
+async fn a_certificate_turns_tls_on_so_that_no_password_travels_in_clear() {
     let Some(server) = redis("--port {port}").await else { return };
-    let address = format!("127.0.0.1:{}", server.port);
-    let ca = server.read("tls.crt");
-    let triggers = json!([
-        {"type": "redis", "metadata": {"address": address, "listName": "jobs", "ca": ca}},
-        {"type": "prometheus", "metadata": {"serverAddress": format!("http://{address}"), "query": "up", "threshold": 1, "ca": ca}},
-    ]);
-    let instance = worker(&format!("{FAST}\ntriggers: {triggers}"), &[]).await;
-    for advice in ["without TLS; set `enableTLS: true`", "without TLS; use a URL that starts with https://"] {
-        wait_for(advice, async || instance.output().contains(advice)).await.unwrap();
-    }
-    execute(&server, "RPUSH jobs a b c d e f g h i j k l m n o");
-    until_pods(&instance, 3).await;
-    assert_eq!(instance.output().matches("connects without TLS").count(), 2);
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    let metadata =
+        json!({"address": address, "listName": "jobs", "ca": server.read("tls.crt"), "passwordFromEnv": "WORD"});
+    let triggers = json!([{"type": "redis", "metadata": metadata}]);
+    let _instance = worker(&format!("{FAST}\ntriggers: {triggers}"), &[("WORD", "hush")]).await;
+    let (mut connection, _) = listener.accept().await.unwrap();
+    assert_eq!(connection.read_u8().await.unwrap(), 0x16, "the start of a TLS handshake");
 }
 
 #[tokio::test]

@@ -57,6 +57,12 @@ impl Request {
         let url = Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
         let url = url.ok_or_else(|| invalid(key, "must be a URL that starts with http:// or https://"))?;
         let tls = network::tls_settings(fields, ["ca", "cert", "key"])?;
+        if url.scheme() == "http" && network::has_certificates(&tls) {
+            return Err(invalid(
+                key,
+                "is in clear text, but the trigger has certificates; use https://, or remove them",
+            ));
+        }
         let mut request =
             Request { url, headers: HeaderMap::new(), tls, timeout: fields.timeout()?, secrets: Vec::new() };
         request.take_userinfo(key)?;
@@ -129,10 +135,6 @@ impl Request {
             Ok(None) => Ok(()),
             _ => Err(invalid(key, "sets a header that another setting also sets")),
         }
-    }
-
-    pub(super) fn has_unused_certificates(&self) -> bool {
-        self.url.scheme() == "http" && network::has_certificates(&self.tls)
     }
 
     pub(super) async fn open(mut self, network: Network) -> Result<Endpoint, Failure> {

@@ -117,18 +117,6 @@ impl Settings {
         }
     }
 
-    /// How to turn TLS on, if there are certificates although the connection is in clear text.
-    /// KEDA accepts such settings, so they are not refused.
-    pub(crate) fn tls_advice(&self) -> Option<&'static str> {
-        match self {
-            Settings::Prometheus(.., request) | Settings::MetricsApi(.., request) => {
-                request.has_unused_certificates().then_some("use a URL that starts with https://")
-            }
-            Settings::Redis(.., server) => server.has_unused_certificates.then_some("set `enableTLS: true`"),
-            Settings::Cron(_) | Settings::External(_) => None,
-        }
-    }
-
     /// Sets up the client. It connects when it is first read.
     pub(crate) async fn open(self, network: Network, namespace: &str, name: &str) -> Result<Source, Failure> {
         Ok(match self {

@@ -25,7 +25,6 @@ pub(crate) struct Settings {
     port: u16,
     login: RedisConnectionInfo,
     tls: Option<InMemory>,
-    pub(super) has_unused_certificates: bool,
 }
 
 /// [`Settings`] that are ready to connect.
@@ -69,9 +68,8 @@ impl Settings {
         }
         let tls = network::tls_settings(fields, ["ca", "cert", "key"])?;
         let by_parameter = fields.parameter("tls")?.map_or(Ok(false), |text| boolean("tls", text))?;
-        let secure = fields.flag("enableTLS")? || by_parameter || scheme == "rediss";
-        let has_unused_certificates = !secure && network::has_certificates(&tls);
-        Ok(Settings { host: host.clone(), port: *port, login, tls: secure.then_some(tls), has_unused_certificates })
+        let secure = fields.flag("enableTLS")? || by_parameter || scheme == "rediss" || network::has_certificates(&tls);
+        Ok(Settings { host: host.clone(), port: *port, login, tls: secure.then_some(tls) })
     }
 
     pub(super) fn secrets(&self) -> Vec<String> {
