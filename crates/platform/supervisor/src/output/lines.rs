@@ -3,13 +3,11 @@
 use std::borrow::Cow;
 use tokio::time::Instant;
 
-/// Cuts bytes into lines of bounded length.
+/// Cuts bytes into lines of bounded length. A longer line becomes several.
 pub(super) struct Lines {
     limit: usize,
     /// The incomplete line, never longer than `limit`.
     partial: Vec<u8>,
-    /// True while the rest of a line that was too long is skipped.
-    skipping: bool,
     /// The last byte was a carriage return, so more text replaces `partial`, as in a progress bar.
     at_start: bool,
     /// Whether `partial` is the state of a progress bar, and has been passed on.
@@ -25,7 +23,7 @@ enum Progress {
 
 impl Lines {
     pub(super) fn new(limit: usize) -> Lines {
-        Lines { limit: limit.max(1), partial: Vec::new(), skipping: false, at_start: false, progress: Progress::None }
+        Lines { limit: limit.max(1), partial: Vec::new(), at_start: false, progress: Progress::None }
     }
 
     /// Calls `pass` for each line that `bytes` completes or takes over the limit.
@@ -39,7 +37,7 @@ impl Lines {
                 self.add(text, &mut pass);
             }
             if end == Some(b'\n') {
-                if !self.skipping && self.progress != Progress::Shown {
+                if self.progress != Progress::Shown {
                     pass(&self.partial);
                 }
                 *self = Lines { partial: std::mem::take(&mut self.partial), ..Lines::new(self.limit) };
@@ -69,21 +67,21 @@ impl Lines {
     fn add(&mut self, text: &[u8], pass: &mut impl FnMut(&[u8])) {
         if std::mem::take(&mut self.at_start) {
             self.partial.clear();
-            self.skipping = false;
-        }
-        if self.skipping {
-            return;
         }
         if self.progress == Progress::Shown {
             self.progress = Progress::Pending;
         }
-        let capacity = self.limit - self.partial.len();
-        self.partial.extend_from_slice(&text[..text.len().min(capacity)]);
-        if text.len() > capacity {
-            pass(&self.partial);
-            self.partial.clear();
-            self.skipping = true;
+        self.partial.extend_from_slice(text);
+        let mut rest = &self.partial[..];
+        while rest.len() > self.limit {
+            // A letter of UTF-8 stays whole: it has at most three bytes that continue it.
+            let starts_letter = |at: &usize| rest[*at] & 0xc0 != 0x80;
+            let end = (1..=self.limit).rev().take(4).find(starts_letter).unwrap_or(self.limit);
+            pass(&rest[..end]);
+            rest = &rest[end..];
         }
+        let passed = self.partial.len() - rest.len();
+        self.partial.drain(..passed);
     }
 }
 
@@ -201,8 +199,9 @@ mod tests {
     }
 
     #[test]
-    fn a_long_line_is_cut_once_and_its_rest_is_skipped() {
-        assert_eq!(cut(4, &["abcdef", "ghi\nxy\n"]), ["abcd", "xy"]);
+    fn a_long_line_is_split_between_letters() {
+        assert_eq!(cut(4, &["abcdef", "ghi\nxy\n"]), ["abcd", "efgh", "i", "xy"]);
+        assert_eq!(cut(4, &["abcü€", "😀\n"]), ["abc", "ü", "€", "😀"]);
         assert_eq!(cut(4, &["abcd\nefgh"]), ["abcd", "efgh"]);
     }
 
