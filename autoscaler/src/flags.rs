@@ -90,7 +90,7 @@ const FLAGS: &[Flag] = &[
         "listen",
         "ADDR",
         shared::LISTEN.variable,
-        "Address for stats over gRPC: 8081 (loopback), :8081 (all interfaces) or IP:PORT [default: [::]:8081]",
+        "Address for stats over gRPC: 8081 (loopback), :8081 (all interfaces) or IP:PORT [default: 8081; :8081 in a cluster]",
     ),
     Flag::new(
         "bind",

@@ -17,6 +17,7 @@ use runtime::config::errors::ConfigErrors;
 use runtime::config::flags::{BIND, LISTEN, ListenIp, METRICS_LISTEN, read_listen};
 use runtime::telemetry::Format;
 use std::ffi::OsString;
+use std::net::Ipv4Addr;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -135,7 +136,8 @@ fn read_settings(env: &mut Env) -> Settings {
         config.tick = tick;
     }
     let limits = read_grpc_limits(env);
-    let bind = read_bind(env);
+    let platform = read_platform(env, config.compat);
+    let bind = read_bind(env, &platform);
     let transports = transports::read(env, bind, config.compat, limits.connections, limits.rate);
     if transports.scrape.is_some() {
         // Decisions run later in the second, so that they see the results of that second's scrapes.
@@ -147,7 +149,6 @@ fn read_settings(env: &mut Env) -> Settings {
     if let Some(schedules) = env.own(SCHEDULES, |path| schedule::read(Path::new(path))) {
         config.schedules = schedules.into();
     }
-    let platform = read_platform(env, config.compat);
     let default_log_format = if platform.is_knative() { Format::Json } else { Format::Text };
     Settings {
         keda: read_keda(env, bind, &platform, &transports),
@@ -167,10 +168,11 @@ fn read_settings(env: &mut Env) -> Settings {
     }
 }
 
-/// Reads `--bind`, and `--listen`, whose IP address is its default.
-fn read_bind(env: &mut Env) -> Bind {
+/// Reads `--bind`, and `--listen`, whose IP address is its default. Without either, only a pod opens all addresses.
+fn read_bind(env: &mut Env, platform: &Platform) -> Bind {
+    let default = matches!(platform, Platform::Files(_)).then_some(Ipv4Addr::LOCALHOST.into());
     let ip = BIND.read(env).and_then(|ip| ip.parse().ok());
-    let Some((mut address, rank)) = read_listen(env) else { return Bind(ip) };
+    let Some((mut address, rank)) = read_listen(env) else { return Bind(ip.or(default)) };
     if matches!(rank, ListenIp::Absent | ListenIp::BelowBind) {
         address.set_ip(ip.unwrap_or(address.ip()));
     }
