@@ -77,6 +77,8 @@ pub struct Config {
     /// A test that distinguishes the sockets of apps from those of other local clients. It is set if apps run as the
     /// activator's user.
     pub may_be_app: Option<SocketTest>,
+    /// A peer on loopback may be any user of the machine, or a proxy. In a pod it is a mesh or `port-forward`.
+    pub shares_machine: bool,
 }
 
 /// Returns whether an app may be holding the socket with this inode.
@@ -181,6 +183,7 @@ impl Config {
             on_first_request: None,
             on_unavailable_wake: None,
             may_be_app: None,
+            shares_machine: false,
         }
     }
 }

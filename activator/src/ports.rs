@@ -17,6 +17,7 @@ use runtime::net::listen::listen;
 use runtime::shutdown::Shutdown;
 use std::collections::BTreeMap;
 use std::io;
+use std::net::IpAddr;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -48,6 +49,7 @@ pub(crate) struct Ports {
 /// Identifies an ingress port. A port is reopened when it changes between TLS and clear text.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct IngressPort {
+    ip: IpAddr,
     number: u16,
     tls: bool,
 }
@@ -131,10 +133,10 @@ impl Ports {
         let Some(routes) = &self.activator.shared.config.routes else { return };
         let mut unwanted = std::mem::take(&mut self.ingress);
         for (&number, spec) in &config.ports {
-            let port = IngressPort { number, tls: spec.tls };
+            let port = IngressPort { ip: spec.ip.unwrap_or(routes.bind), number, tls: spec.tls };
             let removed = match unwanted.remove(&port) {
                 Some(removed) => removed,
-                None => self.open_ingress(SocketAddr::new(routes.bind, number), spec.tls),
+                None => self.open_ingress(SocketAddr::new(port.ip, number), spec.tls),
             };
             self.ingress.insert(port, removed);
         }

@@ -5,6 +5,7 @@ use crate::{HELP, on_files};
 use crate::{on_knative, on_kubernetes};
 use activator::env::{self, Settings};
 use http_proxy::message::trust::Ranges;
+use model::compat::Compat;
 use runtime::cgroup;
 use runtime::config::env::Env;
 use runtime::config::errors::ConfigErrors;
@@ -93,6 +94,11 @@ pub(crate) fn read() -> Result<Startup, ConfigErrors> {
     };
     #[cfg(not(feature = "kube"))]
     let platform = Platform::Files(on_files::Options::read(&mut env, &settings, has_one_port));
+    settings.config.shares_machine = !is_in_cluster;
+    if !is_in_cluster && settings.config.compat == Compat::Better {
+        // Only Knative's ingress needs a trust that nobody has written.
+        settings.config.trust = settings.config.ingress.trust.clone();
+    }
     if is_kubernetes {
         // Callers are the users' own clients, never an ingress that sets internal headers.
         settings.config.trust.peers = Ranges::nobody();

@@ -11,6 +11,7 @@
 //!
 //! Its other routes are those of [`admin`].
 
+mod advice;
 pub(crate) mod folder;
 mod gauges;
 mod memory;
@@ -220,6 +221,11 @@ fn not_found() -> Page {
 impl Reports for Source {
     fn autoscaler(&self) -> &Autoscaler {
         &self.autoscaler
+    }
+
+    fn advice(&self) -> BTreeMap<String, Vec<String>> {
+        let revisions = self.report("brief").revisions.into_iter();
+        revisions.map(|revision| (revision.status.revision.clone(), revision.advice)).collect()
     }
 
     async fn status(&self, query: &str) -> Page {

@@ -240,6 +240,7 @@ fn activator_config(settings: &Settings, ingress: Option<Ingress>) -> Config {
     config.ingress.access_log = settings.access_log;
     let callers = Callers::default();
     config.may_be_app = Some(Arc::new(move |socket| callers.may_be_app(socket)));
+    config.shares_machine = true;
     config.client_timeouts = settings.client_timeouts;
     config.held_per_revision_max = settings.held_max;
     config.held_max = settings.held_all_max;
@@ -289,13 +290,14 @@ impl Components {
             let _ = served.await;
         }
         let snapshot = self.snapshots.borrow().clone();
-        let longest = snapshot.revisions.values().map(|view| view.spec.stop_timeout).max().unwrap_or_default();
+        let apps = snapshot.revisions.keys().filter_map(|id| self.pods.app(id));
+        let longest = apps.map(|app| supervisor::drain::stop_limit(&app)).max().unwrap_or_default();
         self.actions.shutdown.cancel();
-        // The workers stop after the servers, and each dependency that is awaited after its dependants.
-        let awaiting = snapshot.revisions.values().filter(|view| view.needs.iter().any(|need| need.is_awaited));
-        let stages = 2 + 2 * awaiting.filter(|view| !view.pods.is_empty()).count() as u32;
+        // The workers stop after the servers, and each dependency after its dependants.
+        let dependants = snapshot.revisions.values().filter(|view| !view.needs.is_empty() && !view.pods.is_empty());
+        let stages = 2 + 2 * dependants.count() as u32;
         if tokio::time::timeout(stages * longest + PLATFORM_MARGIN, self.platform_ended).await.is_err() {
-            tracing::warn!("pods did not exit in time; the reaper will kill them");
+            tracing::warn!("pods did not exit in time; the reaper will stop them");
         }
         self.telemetry.end().await;
         self.control.stop();

@@ -141,12 +141,16 @@ fn the_same_values_give_the_same_settings_in_every_front_end() {
     for (name, platform, takes, resolve) in front_ends {
         // Knative's validation, which `up` applies to annotations, stops at an hour.
         let long = if name == "up" { "1h" } else { "48h" };
-        let learning = vec![(&settings::LEARN_CAPACITY, "true".to_owned())];
+        let learning = vec![(&settings::LEARN_CAPACITY, "true".to_owned()), (&settings::MAX_SCALE, "8".to_owned())];
         for mut values in [Values::new(), learning, values("7s", "9s"), values(long, "0s")] {
             // A minimum and a doze exclude each other.
             let left_out = if values.iter().any(|(_, text)| text == long) { "min-scale" } else { "doze" };
             values.retain(|(setting, _)| takes(setting) && !setting.name.starts_with(left_out));
             let mut given = Given::default();
+            // These two read a Knative Service.
+            if name.starts_with("up") {
+                given.set(&settings::MAX_SCALE, 10);
+            }
             values.iter().for_each(|(setting, text)| given.read(setting, text));
             let (expected, problems) = given.resolve("shop", platform);
             let actual = resolve(&values);
@@ -286,7 +290,7 @@ fn a_container_has_a_longer_start_timeout_unless_one_is_given() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("apps.yaml");
     for (flags, command, seconds) in
-        [("", "docker run image", 300), ("", "./server", 60), ("--start-timeout 7s", "docker run image", 7)]
+        [("", "docker run --rm image", 300), ("", "./server", 60), ("--start-timeout 7s", "docker run --rm image", 7)]
     {
         let parse = |line: String| Cli::parse_from(line.split_whitespace()).command;
         let Command::Run(run) = parse(format!("zeroscale run {flags} -- {command}")) else { unreachable!() };

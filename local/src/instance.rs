@@ -3,6 +3,7 @@
 pub(crate) mod actions;
 pub(crate) mod activities;
 pub(crate) mod busy_cpu;
+pub(crate) mod claim;
 pub(crate) mod demand;
 pub(crate) mod environment;
 pub(crate) mod flags;
@@ -19,6 +20,7 @@ mod turns;
 use crate::assemble::{self, Components, Ingress};
 use crate::settings::Settings;
 use crate::{EXIT_USAGE, admin};
+use claim::Claims;
 use flags::{InstanceFlags, LogFormat};
 use model::revision::RevisionId;
 use runtime::critical;
@@ -68,6 +70,7 @@ pub(crate) struct Instance {
     socket: Option<admin::Listener>,
     metrics_port: Option<TcpListener>,
     state: State,
+    claims: Claims,
     /// Those of the settings.
     revisions: Vec<RevisionId>,
 }
@@ -80,8 +83,10 @@ impl Instance {
         listeners: Vec<TcpListener>,
         ingress: Option<Ingress>,
         state: State,
+        claims: Claims,
     ) -> anyhow::Result<Instance> {
-        let (reaper, budget) = prepare();
+        let (mut reaper, budget) = prepare();
+        reaper.locks.clone_from(&claims.pods);
         let metrics_port = settings.metrics_listen.map(admin::metrics_port::open).transpose()?;
         let socket = admin::open().inspect_err(|error| {
             tracing::warn!(error = format!("{error:#}"), "no admin socket: `status` will not find this instance");
@@ -89,12 +94,12 @@ impl Instance {
         let components = assemble::start(settings, listeners, ingress, reaper, budget)?;
         state.restore_history(&components.autoscaler);
         let revisions = components.snapshots.borrow().revisions.keys().cloned().collect();
-        Ok(Instance { components, socket: socket.ok(), metrics_port, state, revisions })
+        Ok(Instance { components, socket: socket.ok(), metrics_port, state, claims, revisions })
     }
 
     /// Serves until a signal arrives or a component fails.
     pub(crate) async fn serve(self, mut signals: Signals) -> ExitCode {
-        let Instance { components, socket, metrics_port, state, revisions } = self;
+        let Instance { components, socket, metrics_port, state, claims: _claims, revisions } = self;
         components.actions.begin_asleep(&revisions);
         let source = admin::Source::new(&components, state.clone());
         if let Some(listener) = metrics_port {
@@ -144,13 +149,16 @@ pub(crate) fn prepare() -> (ReaperCommand, Budget) {
     }
 }
 
-/// Shuts down gracefully. A second signal exits immediately, and the reaper then kills the pods.
+/// Shuts down gracefully. A second signal kills the pods.
 pub(crate) async fn end(components: Components, mut signals: Signals, ending: Ending) -> ExitCode {
     tokio::select! {
         () = components.stop() => match ending {
             Ending::Terminated => ExitCode::SUCCESS,
             Ending::Interrupted => ExitCode::from(EXIT_INTERRUPTED),
         },
-        _ = signals.next() => ExitCode::FAILURE,
+        _ = signals.next() => {
+            supervisor::reaper::kill_pods();
+            ExitCode::FAILURE
+        }
     }
 }

@@ -6,14 +6,12 @@ use http_proxy::client::AppProtocol;
 use http_proxy::message::trust::{Ranges, Trust};
 use http_proxy::server::client_timeouts::ClientTimeouts;
 use model::compat::Compat;
-use model::revision::Metric;
 use model::service::{Routes, ServiceSpec};
-use model::settings::{
-    ACTIVATION_SCALE, ALL, INITIAL_SCALE, MAX_SCALE, MIN_SCALE, Platform, Setting, TARGET, UTILIZATION,
-};
+use model::settings::{ALL, Given, LEARN_CAPACITY, MAX_SCALE, Platform, Setting, TARGET, UTILIZATION, usual_max_scale};
 use std::net::SocketAddr;
 use std::time::Duration;
 use supervisor::config::App;
+use supervisor::config::Form;
 
 /// Longest service name: a revision's and a pod's are made from it and must
 /// stay within the 63 bytes of a DNS label.
@@ -22,9 +20,10 @@ pub(crate) const NAME_MAX: usize = 48;
 /// Why [`not_for_workers`] are refused.
 pub(crate) const ONLY_TRIGGERS: &str = "only its triggers keep a worker awake";
 
-/// The settings of `spec` that would have no effect on a worker.
-pub(crate) fn not_for_workers(spec: &ServiceSpec) -> impl Iterator<Item = &'static Setting> {
-    ALL.iter().copied().filter(|setting| setting.needs_requests && setting.of(spec).number() > 0.0)
+/// The settings in `given` that would have no effect on a worker.
+pub(crate) fn not_for_workers(given: &Given) -> impl Iterator<Item = &'static Setting> {
+    let is_on = |setting: &Setting| given.get(setting).is_some_and(|value| value.number() > 0.0);
+    ALL.iter().copied().filter(move |setting| setting.needs_requests && is_on(setting))
 }
 
 /// The settings that a container cannot have.
@@ -40,20 +39,28 @@ pub(crate) fn refusal_for_run_command(setting: &Setting) -> String {
 /// The default start timeout of a container, in seconds. Large apps come as images, and requests wait this long anyway.
 pub(crate) const CONTAINER_START_SECONDS: u32 = 300;
 
-/// Whether its settings show that a service is meant to run in several pods. Any other may have data that only one
-/// process can use. `is_given` tells a setting that the user has written from its default.
-pub(crate) fn asks_for_scale(spec: &ServiceSpec, is_given: impl Fn(&Setting) -> bool) -> bool {
-    let has_limit = spec.container_concurrency > 0 || spec.learns_capacity;
-    let has_target = is_given(&TARGET) || is_given(&UTILIZATION) || spec.scale.metric == Metric::Rps;
-    let least_pods = [&MIN_SCALE, &ACTIVATION_SCALE, &INITIAL_SCALE];
-    has_limit || has_target || is_given(&MAX_SCALE) || least_pods.iter().any(|setting| setting.of(spec).number() > 1.0)
+/// The settings in `given` that can only add pods, if the service has one pod by default.
+pub(crate) fn needing_more_pods(spec: &ServiceSpec, given: &Given) -> impl Iterator<Item = &'static Setting> {
+    let has_one_pod = runs_once_by_default(spec, given);
+    let is_set = |setting: &&Setting| given.get(setting).is_some_and(|value| value.number() > 0.0);
+    [&TARGET, &UTILIZATION, &LEARN_CAPACITY].into_iter().filter(is_set).filter(move |_| has_one_pod)
+}
+
+/// Whether the service has one pod only because the user has written no number of pods.
+pub(crate) fn runs_once_by_default(spec: &ServiceSpec, given: &Given) -> bool {
+    spec.bounds.max_scale == 1 && given.get(&MAX_SCALE).is_none()
+}
+
+/// What the owner of a service that runs once can write, in the spelling of `form`.
+pub(crate) fn how_to_scale_out(form: Form) -> String {
+    let line = form.line(MAX_SCALE.name, &MAX_SCALE.text(&usual_max_scale()));
+    format!("if the app may run several times, and keeps no state in memory or in its own files, add `{line}`")
 }
 
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
     pub(crate) services: Vec<App>,
     pub(crate) app_protocol: AppProtocol,
-    pub(crate) hold_slot: bool,
     pub(crate) routes: Routes,
     pub(crate) max_pods: u32,
     pub(crate) compat: Compat,
@@ -88,7 +95,6 @@ impl Settings {
         Settings {
             services: Vec::new(),
             app_protocol: flags.app_protocol,
-            hold_slot: flags.hold_slot,
             routes: Routes::default(),
             max_pods: flags.max_pods,
             compat: flags.compat.into(),

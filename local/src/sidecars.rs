@@ -7,6 +7,7 @@ use http_proxy::message::secret::Secret;
 use http_proxy::message::trust::Trust;
 use http_proxy::server::client_timeouts::ClientTimeouts;
 use http_proxy::server::worker::{Worker, Workers};
+use model::compat::Compat;
 use model::service::Protocol;
 use policy::sidecar::probe::Manner;
 use queue_proxy::{Check, Config, Links, Readiness, Sockets};
@@ -111,7 +112,9 @@ impl Sidecars {
         config.hurry = Some(hurry.clone());
         // The activator applies the limits on clients.
         config.client_timeouts = ClientTimeouts::OFF;
-        config.hold_slot = self.settings.hold_slot;
+        config.hold_slot = app.spec.hold_slot;
+        config.awake_after_accepted =
+            app.spec.awake_after_accepted().filter(|_| self.settings.compat == Compat::Better);
         config.app_protocol = match app.spec.protocol {
             None => self.settings.app_protocol,
             Some(Protocol::Http1) => AppProtocol::Http1,

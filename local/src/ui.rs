@@ -15,9 +15,12 @@ use runtime::signals::{Ending, Signals};
 use runtime::telemetry::log_writer;
 pub(crate) use sources::Sources;
 use std::convert::Infallible;
+use std::io::Write;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::os::unix::process::CommandExt;
+use std::path::Path;
 use std::process::{Command, ExitCode, Stdio};
+use tempfile::NamedTempFile;
 
 /// A free port on loopback.
 pub(crate) const ANY_PORT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
@@ -77,9 +80,10 @@ pub(crate) async fn serve(address: SocketAddr, sources: Sources, open: bool) -> 
     let dashboard = Dashboard::new(sources.namespace())?;
     let url = dashboard.url(listener.local_addr()?);
     log_writer::stdout().push(format!("zeroscale: dashboard at {url}\n").as_bytes());
-    if open {
+    let page = open.then(|| redirecting_page(&url)).transpose().context("--open: cannot write a private file")?;
+    if let Some(path) = page.as_ref().map(|page| page.path().to_owned()) {
         // Without a thread, the user still has the address.
-        let _ = std::thread::Builder::new().spawn(move || open_browser(&url));
+        let _ = std::thread::Builder::new().spawn(move || open_browser(&path));
     }
     tokio::select! {
         never = sources.follow(found, &dashboard) => Ok(never),
@@ -87,11 +91,22 @@ pub(crate) async fn serve(address: SocketAddr, sources: Sources, open: bool) -> 
     }
 }
 
+/// A file of mode 600 that leads a browser to `url`. Every user of the machine can read a program's arguments, so the
+/// token must not be among them.
+fn redirecting_page(url: &str) -> std::io::Result<NamedTempFile> {
+    let mut page = NamedTempFile::with_suffix("-zeroscale.html")?;
+    writeln!(
+        page,
+        r#"<!doctype html><meta http-equiv="refresh" content="0; url={url}"><a href="{url}">Zeroscale</a>"#
+    )?;
+    Ok(page)
+}
+
 /// Blocks for as long as the opener runs, which may be the life of the browser.
-fn open_browser(url: &str) {
+fn open_browser(page: &Path) {
     let mut command = Command::new("xdg-open");
     // In its own process group, a browser survives our Ctrl-C.
-    command.arg(url).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).process_group(0);
+    command.arg(page).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).process_group(0);
     match command.status() {
         Ok(status) if status.success() => {}
         Ok(status) => report!("--open: xdg-open failed ({status}); open the address yourself"),

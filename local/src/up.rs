@@ -46,6 +46,7 @@ mod yaml;
 
 use crate::assemble::Ingress;
 use crate::compose::{ComposeFlags, Described, Projects};
+use crate::instance::claim::{self, Claims};
 use crate::instance::flags::InstanceFlags;
 use crate::instance::setting_flags::{LOAD, SettingFlags};
 use crate::instance::sockets::Sockets;
@@ -54,6 +55,7 @@ use crate::instance::{self, Instance};
 use crate::settings::Settings;
 use activator::IngressSettings;
 use activator::config::Routes;
+use anyhow::Context;
 use defaults::Defaults;
 use input::printable;
 use ledger::Ledger;
@@ -117,7 +119,8 @@ impl UpFlags {
             .0
             .valid()
             .unwrap_or_else(|errors| panic!("{errors:?}"));
-        (*revision::resolve(service, "", &manifest.services[service].templates[0].1, false, &defaults).spec).clone()
+        let read = &manifest.services[service];
+        (*revision::resolve(service, "", &read.templates[0].1, read.may_scale_out(), &defaults).spec).clone()
     }
 
     /// An instance is known by its files and projects, in any order.
@@ -160,6 +163,7 @@ pub(crate) fn check(flags: &UpFlags) -> ExitCode {
             return Err(Vec::new());
         }
         let named = Ledger::load(flags.state().as_deref()).with(&manifest, &BTreeSet::new());
+        let named = named.and_then(|named| traffic::check_copies(&manifest, named, &defaults));
         Ok((named.map_err(|blame| blame.errors)?, manifest.left_alone))
     });
     let ((ledger, traffic), left_alone) = match checked {
@@ -223,7 +227,13 @@ fn fatal_errors(flags: &UpFlags, edit: &Edit, awaits_engine: bool) -> Option<Vec
     }
 }
 
+const ANOTHER_INSTANCE: &str = "another zeroscale runs these apps, and each would run twice; see `zeroscale status`";
+
 async fn serve(flags: &UpFlags, mut settings: Settings) -> anyhow::Result<ExitCode> {
+    let mut claims = Claims::default();
+    for file in claim::subjects(&flags.files) {
+        anyhow::ensure!(claims.add(&file).await?, "{}: {ANOTHER_INSTANCE}", file.display());
+    }
     let signals = Signals::new()?.without_hangup();
     let hangup = signal(SignalKind::hangup())?;
     let mut sockets = Sockets::inherit()?;
@@ -236,6 +246,7 @@ async fn serve(flags: &UpFlags, mut settings: Settings) -> anyhow::Result<ExitCo
 
     let mut defaults = flags.defaults();
     defaults.listen = sockets.main_address(flags.instance.listen)?;
+    defaults.passed_ports = sockets.passed_ports();
     let mut projects = None;
     if !flags.compose.projects.is_empty() {
         projects = Some(Projects::open(&flags.compose).await.map_err(anyhow::Error::msg)?);
@@ -247,14 +258,14 @@ async fn serve(flags: &UpFlags, mut settings: Settings) -> anyhow::Result<ExitCo
         return Ok(fail(&errors));
     }
     let address = sockets.reserve(flags.instance.listen)?;
-    let state = State::open(flags.state());
+    let state = State::open(flags.state()).context(ANOTHER_INSTANCE)?;
     let ledger = Ledger::load(flags.state().as_deref());
     let routes = tokio::sync::watch::Sender::default();
     let mut ingress = Ingress { routes: Routes::new(routes.subscribe(), address.ip()), settings: ingress };
     if let Some(projects) = &projects {
         ingress.routes.host_addresses = projects.host_addresses().await;
     }
-    let mut instance = Instance::start(settings, Vec::new(), Some(ingress), state.clone())?;
+    let mut instance = Instance::start(settings, Vec::new(), Some(ingress), state.clone(), claims)?;
     instance.components.address = address;
     let ports = Ports::new(address, sockets, instance.components.fds.clone());
     let mut rollout = Rollout::new(&instance.components, defaults, state, ledger, ports, routes);

@@ -1,6 +1,7 @@
 //! Tracks what a pod is doing, so that a drain can tell streams from other requests, and so that the sidecar's owner
 //! (the program that embeds it) can decide which pods to stop.
 
+use crate::awake::Awake;
 use model::moment::Moment;
 use parking_lot::Mutex;
 use runtime::clock;
@@ -10,6 +11,7 @@ use std::collections::BTreeMap;
 #[derive(Debug, Default)]
 pub struct Activity {
     state: Mutex<State>,
+    pub awake: Awake,
 }
 
 #[derive(Debug, Default)]
@@ -18,6 +20,8 @@ struct State {
     requests: BTreeMap<u32, u32>,
     /// The number of upgraded connections, event streams and gRPC responses. They are not counted in `requests`.
     endless: u32,
+    /// How many requests have arrived, modulo its range.
+    arrived: u32,
     /// When the busy lease expires.
     lease_until: Option<Moment>,
     /// Whether the owner has measured that the app is using the CPU.
@@ -61,6 +65,11 @@ impl Activity {
         self.state.lock().endless
     }
 
+    /// Returns a number that changes with each request.
+    pub fn arrived(&self) -> u32 {
+        self.state.lock().arrived
+    }
+
     pub fn has_lease(&self) -> bool {
         self.state.lock().lease_until.is_some_and(|until| until > clock::now())
     }
@@ -83,6 +92,7 @@ impl Activity {
     pub(crate) fn enter(&self, at: Moment, lifespan: Lifespan) -> Entry {
         let second = u32::try_from(at.unix_seconds()).unwrap_or_default();
         let mut state = self.state.lock();
+        state.arrived = state.arrived.wrapping_add(1);
         if lifespan == Lifespan::Endless {
             state.endless += 1;
         } else {

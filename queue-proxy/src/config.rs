@@ -11,6 +11,7 @@ use http_proxy::server::client_timeouts::ClientTimeouts;
 use http_proxy::server::serve::Settings;
 use model::compat::Compat;
 use model::revision::{RevisionId, Timeouts};
+use model::service::HoldSlot;
 use model::service::PodName;
 use policy::sidecar::drain::Rules;
 use std::net::{IpAddr, SocketAddr};
@@ -68,9 +69,10 @@ pub struct Config {
     pub app_protocol: AppProtocol,
     /// Whether the sidecar has the port that Knative gives it for an app whose own port is named `h2c`.
     pub(crate) has_h2c_port: bool,
-    /// Whether a client's disconnect is hidden from the app, so that the request keeps its slot until the app has
-    /// responded (`ZEROSCALE_HOLD_SLOT`).
-    pub hold_slot: bool,
+    /// Which requests keep their slot after their client has left, hidden from the app (`ZEROSCALE_HOLD_SLOT`).
+    pub hold_slot: HoldSlot,
+    /// How long a response of 202 keeps the service awake (`ZEROSCALE_AWAKE_AFTER_202`).
+    pub awake_after_accepted: Option<Duration>,
     /// The file with the pod's service account token (`ZEROSCALE_TOKEN_FILE`). A sidecar that has one counts as
     /// injected into an ordinary workload: it pushes stats to every address that `ZEROSCALE_STATS_ADDR` resolves to,
     /// and clients reach it without an ingress in between.
@@ -146,7 +148,8 @@ impl Config {
             stats_push: None,
             app_protocol: AppProtocol::default(),
             has_h2c_port: false,
-            hold_slot: false,
+            hold_slot: HoldSlot::default(),
+            awake_after_accepted: None,
             token_file: None,
             announce_to: None,
             knative_namespace: None,

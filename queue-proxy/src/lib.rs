@@ -12,6 +12,7 @@
 pub mod activity;
 mod announce;
 mod app_address;
+pub mod awake;
 mod config;
 mod dismiss;
 mod drain;

@@ -2,6 +2,7 @@
 
 use crate::activity::{Entry, Lifespan};
 use crate::app_address::AppAddress;
+use crate::awake::Awake;
 use crate::config::Config;
 use crate::proxy::{AppVersion, ProxySettings};
 use crate::readiness::Prober;
@@ -49,6 +50,7 @@ pub(crate) struct Sidecar {
     pub(crate) responses: Option<ResponseCounter>,
     /// The requests on which the app still works although their clients have left.
     pub(crate) abandoned: Abandoned,
+    pub(crate) awake: Awake,
     /// The drain's phase and quiet period. It also keeps the busy lease's expiry, because a lease holds a drain back.
     pub(crate) drain: Drain,
     /// Cancelled at SIGTERM. Unlike the hook's call, that cannot be undone.
@@ -90,6 +92,7 @@ impl Sidecar {
             trust_without_secret: Trust { peers: Ranges::nobody(), ..config.trust.clone() },
             app: AppAddress::new(config.app, &config.app_fallbacks),
             responses: if counts_responses { Some(ResponseCounter::default()) } else { None },
+            awake: config.activity.as_ref().map(|activity| activity.awake.clone()).unwrap_or_default(),
             config,
             limiter,
             abandoned: Abandoned::default(),
@@ -168,7 +171,9 @@ impl Sidecar {
         {
             timeline.set_capacity(capacity);
         }
-        if self.config.activity.as_ref().is_some_and(|activity| activity.is_busy()) {
+        // A pod that is leaving takes its work with it.
+        let is_working = self.awake.cause().is_some() && !self.terminated.is_cancelled();
+        if is_working || self.config.activity.as_ref().is_some_and(|activity| activity.has_lease()) {
             // The autoscaler subtracts the proxied load, which activators report too, so the busy load comes on top.
             report.average_concurrency = report.average_concurrency.max(report.average_proxied_concurrency + BUSY_LOAD);
             report.request_count = report.request_count.max(report.proxied_request_count + BUSY_LOAD);

@@ -34,7 +34,7 @@ impl Caller for PodCall<'_> {
         let (deadline, _reason) = deadlines.earliest();
         let sent = clock::at(**granted);
         let call = Call { pod: &pod.abandoned, has_limit: revision.has_limit(), sent, deadline };
-        awaited.abandon(&session.downstream.worker, call, || permit.take());
+        awaited.abandon(&session.downstream.worker, call, || permit.take(), false, drop);
     }
 }
 

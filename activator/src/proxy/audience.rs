@@ -1,6 +1,6 @@
 //! Restricts a matched rule to its audience, before the rule's guards run.
 //!
-//! A rule may be only for clients on this machine, or only for *siblings*: the other services on this machine.
+//! A rule may be only for the user who runs Zeroscale, or only for *siblings*: the other services on this machine.
 
 use super::client;
 use super::context::Session;
@@ -17,7 +17,7 @@ use std::sync::atomic::Ordering;
 
 /// Returns the rule that serves this client, which is `found` if the client is in that rule's audience.
 ///
-/// A remote client that has matched a rule for this machine is routed again, among the public rules alone.
+/// Another client that has matched a rule for that user is routed again, among the public rules alone.
 #[inline]
 pub(super) fn narrow<'t>(
     session: &Session,
@@ -27,7 +27,7 @@ pub(super) fn narrow<'t>(
 ) -> Result<Found<'t>, Box<Refusal>> {
     let (rule, _prefix) = found;
     match rule.spec().audience {
-        Audience::ThisMachine if !client::is_on_this_machine(session, head) => {
+        Audience::Owner { admits_unknown_user } if !client::is_of_own_user(session, head, admits_unknown_user) => {
             port.find_public(head).inspect_err(|_| log_refusal(session, head, rule))
         }
         Audience::Siblings { skips_guards } if !may_be_sibling(session, head, port.spec.public_port, skips_guards) => {
@@ -65,7 +65,7 @@ fn log_refusal(session: &Session, head: &RequestHead, rule: &LiveRule) {
     tracing::warn!(
         service = &*rule.route.name,
         client = %client::address(session, head),
-        "refused a request for {host}, which only clients on this machine may use; to publish that name, list it in \
-         the service's `hosts`{proxy_advice}"
+        "refused a request for {host}, which only zeroscale's own user on this machine may use; give the service a \
+         `port` for other users, or list that name in its `hosts` to publish it{proxy_advice}"
     );
 }

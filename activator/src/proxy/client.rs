@@ -1,13 +1,17 @@
 //! Identifies the client of a request, whose peer may be a proxy.
 //!
-//! Three questions are answered here: which address the client has, whether it runs on this machine, and whether it is
-//! the *owner*, who runs Zeroscale and may see an app's command and output.
+//! Three questions are answered here: which address the client has, whether it is a program of the user who runs
+//! Zeroscale, and whether it is that *owner* in person, who may see an app's command and output.
 
 use super::context::Session;
+use crate::Scope;
 use crate::traffic::last_request::Sample;
 use http_proxy::message::browser;
 use http_proxy::message::head::bare_host;
+use http_proxy::message::headers;
+use http_proxy::message::name::Name;
 use http_proxy::message::request::RequestHead;
+use http_proxy::server::downstream::{Downstream, User};
 use routes::rule::Audience;
 use std::net::IpAddr;
 
@@ -26,14 +30,19 @@ pub(super) fn sample(session: &Session, head: &RequestHead) -> Sample {
     Sample::new(session.arrived_at, &head.method, path, address(session, head))
 }
 
-/// Returns whether the client runs on this machine. If the request has passed a proxy, that proxy must be listed as
-/// trusted, and must name a local client in `X-Forwarded-For`.
-pub(super) fn is_on_this_machine(session: &Session, head: &RequestHead) -> bool {
+/// Returns whether the client is a program of Zeroscale's own user. Loopback alone proves nothing, because a proxy may
+/// leave no trace in the request. A proxy that does must be listed as trusted, and must name a local client in
+/// `X-Forwarded-For`.
+pub(super) fn is_of_own_user(session: &Session, head: &RequestHead, admits_unknown_user: bool) -> bool {
     if !peer_is_on_this_machine(session) {
         return false;
     }
     if !has_passed_proxy(session, head) {
-        return true;
+        return match user(session) {
+            User::Own => true,
+            User::Other => false,
+            User::Unknown => admits_unknown_user,
+        };
     }
     if !peer_is_listed_proxy(session) {
         return false;
@@ -47,9 +56,33 @@ pub(super) fn is_on_this_machine(session: &Session, head: &RequestHead) -> bool 
     entries.split(',').all(|entry| entry.trim().parse().is_ok_and(|address| is_local_address(session, address)))
 }
 
-/// Returns whether the peer is an untrusted proxy on this machine, whose clients all seem to have its address.
-pub(super) fn is_unlisted_local_proxy(session: &Session, head: &RequestHead) -> bool {
-    peer_is_on_this_machine(session) && has_passed_proxy(session, head) && !peer_is_listed_proxy(session)
+/// Returns whether the peer may be a proxy on this machine that names no client whom we can believe.
+pub(super) fn has_unknown_address(session: &Session, head: &RequestHead) -> bool {
+    if !session.activator.shared.config.shares_machine || !peer_is_on_this_machine(session) {
+        return false;
+    }
+    let forwarded_for = head.get(Name::XForwardedFor).unwrap_or_default();
+    // The activator has appended a listed proxy's own address.
+    let is_named = peer_is_listed_proxy(session) && forwarded_for.contains(&b',');
+    !is_named && (has_passed_proxy(session, head) || user(session) == User::Other)
+}
+
+/// Returns whether the peer of `run` or `up` may be a proxy on this machine that is not listed. Its forwarding headers
+/// reach the app as they would without Zeroscale, which would otherwise name every visitor as 127.0.0.1.
+#[inline]
+pub(super) fn may_be_unlisted_proxy(shared: &Scope, downstream: &Downstream, head: &RequestHead) -> bool {
+    let peer = downstream.ip();
+    if shared.config.may_be_app.is_none() || !peer.is_loopback() || shared.trust().is_listed_proxy(peer) {
+        return false;
+    }
+    head.has(headers::ORIGIN) || head.has(Name::XRealIp) || downstream.user() == User::Other
+}
+
+/// The user of a peer on this machine. Those of a container's host are out of sight.
+fn user(session: &Session) -> User {
+    let routes = session.activator.shared.config.routes.as_ref();
+    let is_host = routes.is_some_and(|routes| routes.host_addresses.contains(&session.downstream.ip()));
+    if is_host { User::Unknown } else { session.downstream.user() }
 }
 
 fn peer_is_on_this_machine(session: &Session) -> bool {

@@ -47,6 +47,8 @@ pub(super) struct Session {
     /// Whether the request came with forwarding headers, or in the form that nginx forwards by default.
     pub(super) forwarded: bool,
     pub(super) is_http10: bool,
+    /// See [`super::client::may_be_unlisted_proxy`].
+    pub(super) is_unlisted_proxy: bool,
     /// Whether the request has waited before its admission, for its client's authentication or for its body.
     pub(super) is_delayed: bool,
     /// Whether nothing in the request points to a remote client. It is set only if the request must wait or has no
@@ -83,6 +85,7 @@ impl Session {
             is_get: false,
             forwarded: false,
             is_http10: false,
+            is_unlisted_proxy: false,
             is_delayed: false,
             seems_local: false,
             head_bytes: 0,

@@ -41,6 +41,36 @@ pub(super) struct Identified {
 
 /// Sets the forwarding headers and a request id, unless a trusted proxy has set them, and starts the access log entry.
 pub(super) fn identify(head: &mut RequestHead, session: &Session, public_port: u16) -> Identified {
+    let forwarded =
+        if session.is_unlisted_proxy { keep_forwarding(head) } else { set_forwarding(head, session, public_port) };
+    let settings = &session.activator.shared.config.ingress;
+    if !head.has(Name::XRequestId) {
+        head.append(Name::XRequestId, [random_hex(), random_hex()].as_flattened());
+    }
+    if !AccessLog::is_wanted(settings.access_log) {
+        return Identified { log: None, forwarded };
+    }
+    let id = head.get(Name::XRequestId);
+    Identified {
+        log: Some(AccessLog::begin(head, id, session.downstream.tls, session.arrived, settings.access_log)),
+        forwarded,
+    }
+}
+
+/// Leaves the headers of an unlisted local proxy as they are. Returns whether it has named its client in `X-Real-IP`.
+#[cold]
+fn keep_forwarding(head: &mut RequestHead) -> bool {
+    head.remove_if(|field| is_same_name(field.spelled, b"proxy"));
+    // A rule may rewrite the host.
+    if !head.has(Name::XForwardedHost) && !head.host_bytes().is_empty() {
+        head.append_host_as(Name::XForwardedHost);
+    }
+    head.has(Name::XRealIp)
+}
+
+/// Returns whether a header that it has removed shows a proxy.
+#[inline(always)]
+fn set_forwarding(head: &mut RequestHead, session: &Session, public_port: u16) -> bool {
     let downstream = &session.downstream;
     let settings = &session.activator.shared.config.ingress;
     let is_trusted = settings.trust.proxies.contains(downstream.ip());
@@ -68,23 +98,13 @@ pub(super) fn identify(head: &mut RequestHead, session: &Session, public_port: u
     if !head.has(Name::XForwardedPort) {
         head.append(Name::XForwardedPort, itoa::Buffer::new().format(client_facing_port).as_bytes());
     }
-    if !head.has(Name::XRequestId) {
-        head.append(Name::XRequestId, [random_hex(), random_hex()].as_flattened());
-    }
     let address = AddressText::of(client::address(session, head));
     head.append(Name::XRealIp, address.as_bytes());
     for name in aliases {
         let value = if SCHEME_ALIASES.contains(&name) { scheme(head).as_bytes() } else { address.as_bytes() };
         head.append_header(name, value);
     }
-    if !AccessLog::is_wanted(settings.access_log) {
-        return Identified { log: None, forwarded };
-    }
-    let id = head.get(Name::XRequestId);
-    Identified {
-        log: Some(AccessLog::begin(head, id, downstream.tls, session.arrived, settings.access_log)),
-        forwarded,
-    }
+    forwarded
 }
 
 /// What [`remove_untrusted_headers`] has found.

@@ -60,8 +60,9 @@ pub(super) fn check(session: &mut Session, guards: &LiveGuards, head: &mut Reque
         return Err(Box::new(reject::by_policy(session, ReasonCode::AddressDenied)));
     }
     let has_address_list = spec.allow.is_some() || spec.deny.is_some();
-    if has_address_list && client::is_unlisted_local_proxy(session, head) {
-        warn_of_proxy(session);
+    if has_address_list && client::has_unknown_address(session, head) {
+        explain_unknown_address(session);
+        return Err(Box::new(reject::by_policy(session, ReasonCode::AddressDenied)));
     }
     // The CORS headers are prepared before the remaining guards, so that a script may also read their refusals.
     let is_preflight = match &spec.cors {
@@ -106,13 +107,15 @@ fn is_address_denied(spec: &Guards, client: IpAddr) -> bool {
     spec.allow.as_ref().is_some_and(|allowed| !allowed.contains(client))
 }
 
+/// Logs the first such refusal, which the owner cannot tell from that of an address.
 #[cold]
-fn warn_of_proxy(session: &Session) {
+fn explain_unknown_address(session: &Session) {
     if !session.activator.shared.warned_of_proxy.swap(true, Ordering::Relaxed) {
         tracing::warn!(
             proxy = %session.downstream.ip(),
-            "a proxy on this machine is not trusted, so `allow` and `deny` see its address and admit all its clients; \
-             list it in --trusted-proxies or ZEROSCALE_TRUSTED_PROXIES"
+            "`allow` and `deny` have refused a request whose client is unknown, because it came from a proxy or from \
+             another user on this machine; list a proxy in --trusted-proxies or ZEROSCALE_TRUSTED_PROXIES, and have it \
+             set X-Forwarded-For"
         );
     }
 }

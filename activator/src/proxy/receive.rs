@@ -1,5 +1,6 @@
 //! Phase 1: remove untrusted headers, respond to probes, and start telemetry.
 
+use super::client;
 use super::context::{InboundRequest, Session};
 use super::probes::Probe;
 use super::{memory, reject, respond};
@@ -12,10 +13,12 @@ use http_proxy::body::incoming::Incoming;
 use http_proxy::body::request::RequestBody;
 use http_proxy::body::upload::Upload;
 use http_proxy::message::fields::Fields;
+use http_proxy::message::headers::NamePeer;
 use http_proxy::message::name::Name;
 use http_proxy::message::reason_code::ReasonCode;
 use http_proxy::message::request::RequestHead;
 use http_proxy::message::response::Reply;
+use http_proxy::message::trust::{Ranges, Trust};
 use http_proxy::message::upgrade::decline_http2;
 use http_proxy::message::{grpc_status, headers, scrape};
 use http_proxy::server::downstream::Downstream;
@@ -23,7 +26,11 @@ use http_proxy::server::refusal::Refusal;
 use request_telemetry::Arrival;
 use request_telemetry::RequestTelemetry;
 use std::sync::Arc;
+use std::sync::LazyLock;
 use tokio::time::Instant;
+
+/// It keeps the forwarding headers, and removes the internal ones.
+static FOR_LOCAL_PROXY: LazyLock<Trust> = LazyLock::new(|| Trust { peers: Ranges::nobody(), ..Trust::loopback() });
 
 /// Starts a request's session, and prepares the request for the next hop. `Err` is the response to a request that needs
 /// no routing.
@@ -35,7 +42,9 @@ pub(super) fn receive(
     incoming: Incoming,
 ) -> Result<(Session, InboundRequest), Reply<Body>> {
     let peer = downstream.ip();
-    let received = headers::receive(&mut head, peer, activator.shared.trust());
+    let is_unlisted_proxy = client::may_be_unlisted_proxy(&activator.shared, &downstream, &head);
+    let trust = if is_unlisted_proxy { &*FOR_LOCAL_PROXY } else { activator.shared.trust() };
+    let received = headers::receive(&mut head, peer, trust);
     if let Some(probe) = Probe::detect(&head, &activator, &downstream) {
         return Err(probe.response(&activator.shared.health).into());
     }
@@ -48,6 +57,7 @@ pub(super) fn receive(
     let arrival = Arrival { head: &head, peer: downstream.peer, by_agent, tls: downstream.tls, body_length };
     session.telemetry = shared.observed(|observer| observer.arrive(&arrival, session.arrived_at));
     session.is_grpc = !shared.behavior.knative_responses && grpc_status::is_call(&head);
+    session.is_unlisted_proxy = is_unlisted_proxy;
     session.is_get = head.method == Method::GET;
     session.is_http10 = head.version == Version::HTTP_10;
     session.forwarded = received.has(headers::ORIGIN) || (session.is_http10 && looks_forwarded_by_nginx(&head));
@@ -73,7 +83,7 @@ pub(super) fn receive(
         head.remove(Name::Expect);
         incoming.continue_if_empty();
     }
-    headers::before_routing(&mut head, peer, shared.name_peer());
+    headers::before_routing(&mut head, peer, if is_unlisted_proxy { NamePeer::Never } else { shared.name_peer() });
     note_added_headers(&mut session.telemetry, &head);
     let (body, upload) = Upload::watch(incoming, &head, downstream);
     let request = InboundRequest { head, body: RequestBody::within(body, &shared.budgets.bytes), interim, upgrade };

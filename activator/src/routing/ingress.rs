@@ -165,7 +165,7 @@ impl PortTable {
         let listener = self.listeners.covering(host).next().ok_or_else(no_route)?;
         let (path, _) = head.path_and_query();
         let mut candidates = listener.covering(host).filter_map(|rules| rules.find(head, path));
-        candidates.find(|(rule, _)| rule.spec().audience != Audience::ThisMachine).ok_or_else(no_route)
+        candidates.find(|(rule, _)| !matches!(rule.spec().audience, Audience::Owner { .. })).ok_or_else(no_route)
     }
 
     /// Normalizes the path and finds the rule, without the SNI check of [`PortTable::find`]. This serves probes, and

@@ -27,6 +27,10 @@ pub trait Reports {
     fn obstacles(&self) -> BTreeMap<String, String> {
         BTreeMap::new()
     }
+    /// What the platform advises the owner of each revision.
+    fn advice(&self) -> BTreeMap<String, Vec<String>> {
+        BTreeMap::new()
+    }
 }
 
 /// The document that the `autoscaler` program serves at `/status`.
@@ -73,15 +77,18 @@ pub async fn respond(reports: &impl Reports, method: &Method, uri: &Uri) -> Opti
         "/metrics" => reports.metrics().await,
         "/healthz" => reports.health(),
         // The only other shared routes are those under `/why/`.
-        _ => why(reports.autoscaler().clone(), reports.obstacles(), uri.clone()).await,
+        _ => why(reports, uri.clone()).await,
     };
     Some(page.map(Either::Left))
 }
 
-async fn why(autoscaler: Autoscaler, obstacles: BTreeMap<String, String>, uri: Uri) -> Page {
+async fn why(reports: &impl Reports, uri: Uri) -> Page {
+    let autoscaler = reports.autoscaler().clone();
+    let obstacles = reports.obstacles();
+    let advice = reports.advice();
     let now = clock::now();
     in_background(move || {
-        let Some(response) = why_api::answer_with(&autoscaler, &obstacles, uri.path(), uri.query(), now) else {
+        let Some(response) = why_api::answer(&autoscaler, &obstacles, &advice, uri.path(), uri.query(), now) else {
             return text_page(StatusCode::NOT_FOUND, "not found\n");
         };
         let code = StatusCode::from_u16(response.code).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);

@@ -1,5 +1,5 @@
 # The feed reader Miniflux with its migration and its Postgres. All three wake with a request, and sleep after ten
-# idle minutes. Run `docker compose create` and `zeroscale up --compose news`, then open http://reader.localhost:8080.
+# idle minutes. Run `docker compose up -d` and `zeroscale up --compose news`, then open http://reader.localhost:8080.
 name: news
 services:
   reader:

@@ -4,7 +4,6 @@ apps:
     command: llama-server --model model.gguf --port $PORT
     port: 8081
     readiness-path: /health  # fails while the model loads
-    max-scale: 1             # only one copy fits in memory
     sleep-after: 15m
     start-timeout: 10m
     wait-limit: 10m

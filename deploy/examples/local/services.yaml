@@ -27,7 +27,7 @@ spec:
           import os, urllib.request, wsgiref.simple_server as server
 
           def app(request, respond):
-              listing = urllib.request.urlopen(os.environ["FILES_URL"]).read()
+              listing = urllib.request.urlopen(os.environ["ZEROSCALE_URL_FILES"]).read()
               respond("200 OK", [("Content-Type", "text/plain")])
               return [f"{os.environ['GREETING']}: files sent {len(listing)} bytes\n".encode()]
 

@@ -3,6 +3,7 @@
 use super::gauges;
 use super::memory::Memory;
 use crate::assemble::{Components, Part};
+use crate::instance::activities::Activities;
 use crate::instance::holds::Holds;
 use crate::instance::state::State;
 use activator::Activator;
@@ -47,10 +48,11 @@ pub(crate) struct Source {
     parts: Vec<Part>,
     overview: watch::Receiver<Overview>,
     limits: watch::Receiver<BTreeMap<RevisionId, Limit>>,
-    pods: Control,
+    pub(super) pods: Control,
     holds: Holds,
+    pub(super) activities: Activities,
     state: State,
-    snapshots: watch::Receiver<Arc<Snapshot>>,
+    pub(super) snapshots: watch::Receiver<Arc<Snapshot>>,
     memory: Arc<Mutex<Memory>>,
 }
 
@@ -67,6 +69,7 @@ impl Source {
             limits: components.pods.limits(),
             pods: components.pods.clone(),
             holds: components.actions.holds.clone(),
+            activities: components.actions.activities.clone(),
             state,
             snapshots: components.snapshots.clone(),
             memory: Arc::default(),
@@ -102,7 +105,7 @@ impl Source {
         instance
     }
 
-    fn report(&self, query: &str) -> Instance {
+    pub(super) fn report(&self, query: &str) -> Instance {
         let now = clock::now();
         let mut traffic: BTreeMap<String, Traffic> =
             self.activator.traffic().into_iter().map(|traffic| (traffic.revision.clone(), traffic)).collect();
@@ -114,16 +117,16 @@ impl Source {
         let revisions = self.autoscaler.report(query).into_iter().map(|report| {
             let traffic = traffic.remove(&report.status.revision);
             let history = histories.remove(&report.status.revision).unwrap_or_default();
-            Revision {
+            let mut revision = Revision {
                 blocked_by: limits.remove(&report.status.revision),
                 restarts: history.restarts,
                 last_exit: last_exit(&history),
                 obstacle: obstacles.remove(&report.status.revision),
-                exposure: history.exposure.filter(|_| !report.status.pods.is_empty()),
-                second_pod: if report.status.pods.len() > 1 { history.second_pod } else { None },
                 awake_for_seconds: self.holds.left(&report.status.service).map(|time| time.as_secs_f64()),
                 ..Revision::new(report, traffic)
-            }
+            };
+            revision.advice = self.advice_on(&revision);
+            revision
         });
         let mut overview = self.overview.borrow().clone();
         overview.errors.extend(self.state.error());

@@ -26,6 +26,7 @@ pub(crate) struct Container {
     /// Those of `depends_on` that Compose's label lacks. They are from the file, or from an earlier container.
     pub(crate) restored: BTreeSet<String>,
     pub(crate) declared: Declared,
+    pub(crate) steps: Steps,
     /// The TCP ports that its image or its service declares.
     pub(crate) exposed: BTreeSet<u16>,
     pub(crate) published: Vec<Published>,
@@ -42,6 +43,22 @@ pub(crate) struct Container {
     pub(crate) restart: Restart,
     /// Its phase when we first saw it.
     pub(crate) found: Phase,
+}
+
+/// What Compose itself does around a container's start and stop, and the engine does not. Each is named by its key.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Steps {
+    /// It copies files into the container at its start, and they stay there.
+    pub(crate) copies: BTreeSet<&'static str>,
+    pub(crate) hooks: BTreeSet<&'static str>,
+}
+
+impl Steps {
+    /// The step that a start through the engine would leave out, of a container in this phase.
+    pub(crate) fn before_start(&self, phase: Phase) -> Option<&'static str> {
+        let copy = self.copies.first().filter(|_| phase == Phase::Created);
+        copy.or(self.hooks.iter().find(|hook| hook.ends_with("_start"))).copied()
+    }
 }
 
 /// What the project's Compose files say of a container's service.

@@ -1,8 +1,9 @@
 //! Reads from a project's Compose files what its containers' labels lack: profiles, orphans, `required: false`,
-//! and a `depends_on` that is newer than the container or was left out by `--no-deps`.
+//! Compose's own steps, and a `depends_on` that is newer than the container or was left out by `--no-deps`.
 //!
 //! The files may be out of reach, so nothing depends on them, and their errors are Compose's to report.
 
+use super::container::Steps;
 use super::container::{Condition, Container, Declared};
 use super::inspect;
 use input::dialect::Dialect;
@@ -10,11 +11,15 @@ use input::error::Errors;
 use input::field::Field;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::SystemTime;
 
 const LABEL: &str = "com.docker.compose.project.config_files";
+const HOOKS: [&str; 3] = ["pre_start", "post_start", "pre_stop"];
+/// The keys of the files that a service gets. Those that have no file on the host are copied, not mounted.
+const FILES: [&str; 2] = ["configs", "secrets"];
 const MIB_MAX: u64 = 4;
 
 /// When each file of a list was modified, and what the files said then.
@@ -30,6 +35,8 @@ pub(super) struct Declarations {
     services: BTreeMap<String, Declaration>,
     /// Further services come from files that these include.
     is_partial: bool,
+    /// The configs and secrets that are copied, each as its key in [`FILES`] and its name.
+    copied: BTreeSet<(&'static str, String)>,
 }
 
 #[derive(Debug, Default)]
@@ -39,6 +46,9 @@ struct Declaration {
     extends: bool,
     /// With whether each is required.
     depends_on: BTreeMap<String, (Condition, bool)>,
+    /// Its configs and secrets.
+    files: BTreeSet<(&'static str, String)>,
+    steps: Steps,
 }
 
 impl Files {
@@ -96,6 +106,11 @@ impl Declarations {
         for tree in &Dialect::Bounded.trees(text).ok()? {
             let document = Field::root(tree, Path::new(""), &errors);
             self.is_partial |= document.get("include").exists();
+            for key in FILES {
+                let is_copied = |entry: &Field<'_>| entry.get("content").exists() || entry.get("environment").exists();
+                let copied = document.get(key).entries().filter(|(_, entry)| is_copied(entry)).collect::<Vec<_>>();
+                self.copied.extend(copied.into_iter().map(|(name, _)| (key, name.to_owned())));
+            }
             for (name, service) in document.get("services").entries() {
                 self.services.entry(name.to_owned()).or_default().add(&service);
             }
@@ -106,6 +121,8 @@ impl Declarations {
     /// Adds to a container what its service's declaration says.
     pub(super) fn complete(&self, container: &mut Container) {
         let Some(declaration) = self.services.get(&container.service) else { return };
+        container.steps = declaration.steps.clone();
+        container.steps.copies.extend(declaration.files.intersection(&self.copied).map(|(key, _)| *key));
         for (service, (condition, is_required)) in &declaration.depends_on {
             // Compose leaves an optional dependency out if its profile is off.
             if !container.depends_on.contains_key(service) && *is_required {
@@ -136,6 +153,17 @@ impl Declaration {
     fn add(&mut self, service: &Field<'_>) {
         self.has_profile |= !service.get("profiles").items().is_empty();
         self.extends |= service.get("extends").exists();
+        self.steps.hooks.extend(HOOKS.into_iter().filter(|hook| !service.get(hook).items().is_empty()));
+        // It copies the client's credentials.
+        if service.get("use_api_socket").text().is_some_and(|text| text.eq_ignore_ascii_case("true")) {
+            self.steps.copies.insert("use_api_socket");
+        }
+        for key in FILES {
+            let name = |entry: Field<'_>| {
+                if entry.is_mapping() { entry.get("source") } else { entry }.text().map(str::to_owned)
+            };
+            self.files.extend(service.get(key).items().into_iter().filter_map(name).map(|name| (key, name)));
+        }
         let depends_on = service.get("depends_on");
         if depends_on.is_list() {
             for name in depends_on.words() {

@@ -64,13 +64,10 @@ pub(crate) struct Described {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct ComposeFlags {
-    /// Also run the containers that `docker compose create` made for this project; repeatable
+    /// Also run the labelled containers of this Compose project, with what they depend on; repeatable
     #[arg(long = "compose", value_name = "PROJECT", help_heading = "Containers")]
     pub(crate) projects: Vec<String>,
     /// Socket of Docker or Podman [default: $DOCKER_HOST, Docker's current context, or the usual sockets]
     #[arg(long, value_name = "SOCKET", requires = "projects", help_heading = "Containers")]
     pub(crate) engine: Option<String>,
-    /// Start and stop only the containers that have a zeroscale.dev/ label
-    #[arg(long, alias = "labeled-only", requires = "projects", help_heading = "Containers")]
-    pub(crate) labelled_only: bool,
 }

@@ -194,7 +194,7 @@ async fn no_containers(engine: &Engine, project: &str) -> String {
     let socket = engine.api.socket();
     input::printable(&format!(
         "--compose: the engine at {} has no container of the project {project:?}{others}. \
-         Run `docker compose create` first, also after a `prune`",
+         Run `docker compose up -d` first, also after a `prune`",
         socket.display()
     ))
 }

@@ -28,6 +28,8 @@ enum Obstacle {
     /// A sentence for users.
     Waits(String),
     Removed,
+    /// Only Compose may start it, because of this key in its file.
+    NeedsCompose(&'static str),
     Engine(Error),
 }
 
@@ -56,7 +58,10 @@ impl Lifecycle {
                 Err(Obstacle::Removed) if last_seen.elapsed() < LINGER_TIME => {
                     self.set_obstacle(Some("its container has been removed, and requests are held for a new one"));
                 }
-                Err(Obstacle::Removed) => return Err("it has been removed; run `docker compose create`".to_owned()),
+                Err(Obstacle::Removed) => return Err("it has been removed; run `docker compose up -d`".to_owned()),
+                Err(Obstacle::NeedsCompose(key)) => {
+                    return Err(format!("only Compose carries out its `{key}`; run `docker compose up -d`"));
+                }
                 Err(Obstacle::Engine(error)) => {
                     if let Some(failure) = failure(&error, last_seen.elapsed()) {
                         return Err(failure);
@@ -85,6 +90,9 @@ impl Lifecycle {
         };
         let is_started_by_us = matches!(origin, Origin::FirstStart | Origin::Woken);
         if is_started_by_us {
+            if let Some(key) = container.steps.before_start(current.state.phase) {
+                return Err(Obstacle::NeedsCompose(key));
+            }
             self.respect_stop(&container).await?;
             self.await_dependencies(&listing, current)?;
             self.check_host_port(&container).await?;
@@ -191,7 +199,7 @@ fn failure(error: &Error, lasted: Duration) -> Option<String> {
     let text = error.to_string();
     // The engines give no code for the errors that are recognised by their text here.
     if text.contains("network") && text.contains("not found") {
-        return Some(format!("{text}; if the network was pruned, run `docker compose create --force-recreate`"));
+        return Some(format!("{text}; if the network was pruned, run `docker compose up -d --force-recreate`"));
     }
     // Compose may be removing the container, or starting it too.
     let is_passing = ["marked for removal", "state improper"].iter().any(|part| text.contains(part));

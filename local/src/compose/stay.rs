@@ -19,6 +19,8 @@ pub(super) enum Reason {
     Superseded,
     MayBeUpgrading,
     RunsCommand,
+    /// Only Compose runs this hook.
+    Hook(&'static str),
     /// The container of this service depends on it.
     Dependant(String),
 }
@@ -75,6 +77,9 @@ impl Lifecycle {
             Err(error) if error.is_outage() => return Err(error),
             Err(_) => return Ok(None),
         };
+        if let Some(hook) = run.container.steps.hooks.first().filter(|_| state.phase == Phase::Running) {
+            return Ok(Some(Reason::Hook(hook)));
+        }
         if self.actions.is_told_to_stop(&self.revision) {
             return Ok(None);
         }
@@ -139,6 +144,7 @@ impl fmt::Display for Reason {
             Reason::Restarted => f.write_str("somebody else has restarted it"),
             Reason::Superseded => f.write_str("this revision no longer wakes it"),
             Reason::MayBeUpgrading => f.write_str("it has not been ready yet, and may be upgrading"),
+            Reason::Hook(hook) => write!(f, "only Compose runs its `{hook}`"),
             Reason::RunsCommand => f.write_str("a command runs in it"),
             Reason::Dependant(service) => write!(f, "{service} depends on it"),
         }

@@ -9,6 +9,7 @@ use http_proxy::client::AppProtocol;
 use http_proxy::config::head_limit::head_limit;
 use model::compat::Compat;
 use model::service::DEFAULT_REQUEST_TIMEOUT;
+use model::settings::BUSY_CPU;
 use model::settings::{Given, TIMEOUT};
 use runtime::config::flags::{LISTEN, LOG_FORMAT, LOG_LEVEL};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -77,9 +78,6 @@ pub(crate) struct InstanceFlags {
     /// Count the time that a request is held toward its timeouts, as Knative does
     #[arg(long, help_heading = "Requests")]
     pub(crate) charge_wait: bool,
-    /// Make --container-concurrency a hard limit: hide a client's disconnect, and keep its slot until the app responds
-    #[arg(long, env = "ZEROSCALE_HOLD_SLOT", value_parser = clap::builder::BoolishValueParser::new(), help_heading = "Requests")]
-    pub(crate) hold_slot: bool,
     /// Maximum cold starts per second that one client can trigger [default: no limit]
     #[arg(long, value_name = "N", help_heading = "Requests")]
     pub(crate) wakes_per_caller: Option<u32>,
@@ -113,6 +111,7 @@ impl InstanceFlags {
         let mut given = Given::default();
         if self.compat == CompatFlag::Strict {
             given.set(&TIMEOUT, DEFAULT_REQUEST_TIMEOUT);
+            given.set(&BUSY_CPU, 0);
         }
         given.extend(&self.settings.0);
         given

@@ -190,7 +190,7 @@ fn candidates(actions: &Actions, demand: &Demand<'_>) -> Vec<Candidate> {
                 is_starting: pod.is_starting(),
                 ready_since: pod.since,
                 start_took: pod.start_took.unwrap_or_default(),
-                unused_since: unused_since.filter(|_| is_unused),
+                unused_since: unused_since.filter(|_| is_unused && activity.awake.cause().is_none()),
                 oldest_request: activity.oldest_request(),
                 has_endless: activity.endless() > 0,
             });

@@ -5,6 +5,7 @@ use model::compat::Compat;
 use model::service::ServiceSpec;
 use model::settings::{self, ALL, Given, Kind, METRIC, Platform, Problem, Setting, TARGET, Value};
 use policy::scaling::{capacity, doze};
+use runtime::config::env;
 use std::time::Duration;
 
 /// The flags that `run` and `up` share.
@@ -44,6 +45,13 @@ fn flag(setting: &'static Setting) -> Arg {
         .help_heading(setting.heading)
         .help(format!("{}{repeatable} [default: {}]", setting.help, setting.default_text(Platform::Local)));
     match setting.kind {
+        // The sidecar has the same variable, with the spellings of a boolean.
+        _ if *setting == settings::HOLD_SLOT => {
+            let parse =
+                |text: &str| setting.parse(env::parse_bool(text).map_or(text, |on| if on { "true" } else { "false" }));
+            let flag = flag.value_parser(parse).env("ZEROSCALE_HOLD_SLOT").value_name("VALUE");
+            flag.num_args(0..=1).require_equals(true).default_missing_value("true")
+        }
         Kind::Count | Kind::Number => flag.value_name("N"),
         Kind::Percent => flag.value_name("PERCENT"),
         Kind::Duration => flag.value_name("DURATION"),

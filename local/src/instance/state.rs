@@ -1,8 +1,6 @@
 //! What an instance keeps across restarts, in a private directory of its own. The instance works without it. A save
 //! that fails is shown in the status, and is tried again.
 
-use super::flags::InstanceFlags;
-use crate::settings::Settings;
 use autoscaler::Autoscaler;
 use autoscaler::scaler::archive::Archive;
 use autoscaler::scaler::journal;
@@ -18,7 +16,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
-use tracing::{error, info, warn};
+use tracing::{error, info};
 
 pub(crate) const HISTORY: &str = "history.jsonl";
 pub(crate) const REVISIONS: &str = "revisions.json";
@@ -63,30 +61,18 @@ pub(crate) fn stable_hash<'a>(bytes: impl IntoIterator<Item = &'a u8>) -> u64 {
 }
 
 impl State {
-    /// Creates and locks a directory from [`place`].
-    pub(crate) fn open(path: Option<PathBuf>) -> State {
-        let Some(path) = path else { return State::default() };
+    /// Creates and locks a directory from [`place`]. `None` if another instance has it.
+    pub(crate) fn open(path: Option<PathBuf>) -> Option<State> {
+        let Some(path) = path else { return Some(State::default()) };
         let archive = Archive::new(path.join(HISTORY), path.join(PROFILES));
         let mut folder = Folder { path, lock: None, revisions: None, are_revisions_saved: false, archive };
         let state = State::default();
         match folder.claim() {
-            Err(error) if error.kind() == io::ErrorKind::ResourceBusy => {
-                warn!(directory = %folder.path.display(), %error, "no state will survive a restart (--state-dir)");
-                return state;
-            }
+            Err(error) if error.kind() == io::ErrorKind::ResourceBusy => return None,
             Err(error) => state.set_error(Some(folder.describe(&error))),
             Ok(()) => {}
         }
-        State { folder: Some(Arc::new(Mutex::new(folder))), ..state }
-    }
-
-    /// Of `run`, which is known by its working directory and its service's name. On port 0 it is
-    /// a throwaway instance, which keeps nothing unless `--state-dir` is given.
-    pub(crate) fn of_run(flags: &InstanceFlags, settings: &Settings) -> State {
-        let here = std::env::current_dir().unwrap_or_default();
-        let identity: Vec<_> = settings.services.iter().map(|service| here.join(&*service.spec.service)).collect();
-        let is_kept = flags.listen.port() != 0 || flags.state_dir.is_some();
-        State::open(if is_kept { place(flags.state_dir.as_deref(), &identity) } else { None })
+        Some(State { folder: Some(Arc::new(Mutex::new(folder))), ..state })
     }
 
     /// Why the state is not saved at present.

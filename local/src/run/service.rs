@@ -5,19 +5,21 @@ use super::flags::{MetricFlag, RunFlags, Target};
 use crate::instance::flags::CompatFlag;
 use crate::instance::setting_flags;
 use crate::settings::{
-    CONTAINER_START_SECONDS, NAME_MAX, ONLY_TRIGGERS, Settings, asks_for_scale, not_for_containers, not_for_workers,
-    refusal_for_run_command,
+    CONTAINER_START_SECONDS, NAME_MAX, ONLY_TRIGGERS, Settings, how_to_scale_out, needing_more_pods,
+    not_for_containers, not_for_workers, refusal_for_run_command, runs_once_by_default,
 };
 use crate::signals::Signals;
 use model::revision::RevisionId;
 use model::service::ServiceSpec;
 use model::settings::{
-    ACTIVATION_SCALE, Given, MAX_SCALE, METRIC, MIN_SCALE, Platform, START_TIMEOUT, Setting, TARGET,
+    ACTIVATION_SCALE, Given, MAX_SCALE, METRIC, MIN_SCALE, Platform, START_TIMEOUT, STOP_TIMEOUT, TARGET,
 };
 use policy::scaling::doze;
 use std::path::Path;
+use supervisor::config::Form;
 use supervisor::config::{App, Check, Probing};
 use supervisor::container::is_run_command;
+use supervisor::container::run_command_hazard;
 
 /// Resolves the flags of a service that scales on requests alone.
 ///
@@ -45,18 +47,15 @@ pub(super) fn with_signals(flags: &RunFlags) -> Result<(Settings, Option<Signals
     if is_run_command(&flags.command) {
         given.set(&START_TIMEOUT, CONTAINER_START_SECONDS);
     }
-    let spec = spec(flags, &name, given, &mut errors);
-    let has_flag = |setting: &Setting| flags.instance.given().get(setting).is_some();
-    let scales = signals.is_some() || flags.target.is_some() || asks_for_scale(&spec, has_flag);
-    check(flags, &spec, &mut errors);
+    let spec = spec(flags, &name, &mut given, &mut errors);
+    check(flags, &spec, &given, &mut errors);
     let mut settings = Settings::new(&flags.instance, &mut errors);
     let signals = signals.map(|signals| Signals { window: spec.windows.stable, ..signals });
     let revision = RevisionId::new("default", format!("{name}-00001"));
     settings.routes.fallback = if flags.worker { None } else { Some(revision.clone()) };
     settings.services.push(App {
         worker: flags.worker,
-        stops_first: !scales,
-        is_sticky: flags.sticky.is_some(),
+        may_stop_slowly: given.get(&STOP_TIMEOUT).is_none() && !is_run_command(&flags.command),
         fixed_port: flags.app_port,
         readiness: flags.readiness_path.clone().map_or(Check::Tcp, |path| Check::Http { path, headers: Vec::new() }),
         probing: Probing { attempt: flags.instance.readiness_timeout, ..Probing::default() },
@@ -65,7 +64,7 @@ pub(super) fn with_signals(flags: &RunFlags) -> Result<(Settings, Option<Signals
     if errors.is_empty() { Ok((settings, signals)) } else { Err(errors) }
 }
 
-fn spec(flags: &RunFlags, name: &str, mut given: Given, errors: &mut Vec<String>) -> ServiceSpec {
+fn spec(flags: &RunFlags, name: &str, given: &mut Given, errors: &mut Vec<String>) -> ServiceSpec {
     given.extend(&flags.instance.given());
     given.extend(&flags.app.0);
     given.set(&METRIC, flags.metric == MetricFlag::Rps);
@@ -78,16 +77,23 @@ fn spec(flags: &RunFlags, name: &str, mut given: Given, errors: &mut Vec<String>
         problems.retain(|problem| problem.above.is_none() || *problem.setting == ACTIVATION_SCALE);
     }
     errors.extend(problems.iter().map(setting_flags::error));
-    errors.extend(setting_flags::apply_sleep_after(&mut spec, flags.instance.sleep_after, &given));
+    errors.extend(setting_flags::apply_sleep_after(&mut spec, flags.instance.sleep_after, given));
     spec
 }
 
-fn check(flags: &RunFlags, spec: &ServiceSpec, errors: &mut Vec<String>) {
+fn check(flags: &RunFlags, spec: &ServiceSpec, given: &Given, errors: &mut Vec<String>) {
+    // The target of a resource is not among the settings.
+    let target = (flags.target.is_some() && runs_once_by_default(spec, given)).then_some(&TARGET);
+    if let Some(setting) = target.or(needing_more_pods(spec, given).next()) {
+        errors.push(format!("--{}: has no effect on one copy; {}", setting.name, how_to_scale_out(Form::Flags)));
+    }
+    let fixed_port = flags.app_port.map(|port| port.to_string());
+    errors.extend(run_command_hazard(&flags.command, &["{port}", fixed_port.as_deref().unwrap_or("{port}")]));
     errors.extend(setting_flags::doze_conflict(spec, flags.worker));
     errors.extend(setting_flags::capacity_conflict(spec, flags.worker, flags.instance.compat.into()));
     errors.extend(doze::warm_problem(spec).map(|problem| format!("--doze-warm: {problem}")));
     if flags.worker {
-        errors.extend(not_for_workers(spec).map(|setting| format!("--{}: {ONLY_TRIGGERS}", setting.name)));
+        errors.extend(not_for_workers(given).map(|setting| format!("--{}: {ONLY_TRIGGERS}", setting.name)));
     }
     if flags.app_port.is_some() && spec.bounds.max_scale != 1 {
         errors.push("--max-scale: must be 1 with --app-port, because only one process can have the port".to_owned());

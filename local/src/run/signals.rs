@@ -6,6 +6,7 @@ use crate::signals::file;
 use crate::signals::scaled_object::Bounds;
 use crate::signals::{CPU_PERCENT, Signals, mebibytes};
 use model::settings::MIN_SCALE;
+use model::settings::usual_max_scale;
 use policy::hpa::{Quantities, Resource, ResourceTarget};
 use policy::signal::Requests;
 use std::time::Duration;
@@ -23,6 +24,7 @@ pub(super) fn from_flags(flags: &RunFlags, name: &str) -> Result<(Option<Signals
         let file = file.map_err(|error| format!("--triggers {}: {error}", path.display()))?;
         signals.add_triggers(&file, name, flags.instance.sleep_after);
         bounds = file.bounds;
+        bounds.max = bounds.max.or(file.schedules_several_pods().then(|| usual_max_scale().number() as u32));
     }
     if let Some((resource, target)) = resource_target(flags)? {
         signals.scale_on(resource, target);

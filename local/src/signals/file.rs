@@ -73,6 +73,13 @@ impl File {
         File { config: Config { triggers: triggers(list), ..Config::default() }, ..File::default() }
     }
 
+    /// Whether a `cron` trigger asks for several pods.
+    pub(crate) fn schedules_several_pods(&self) -> bool {
+        let crons = self.config.triggers.iter().filter(|trigger| trigger.kind == "cron");
+        let mut counts = crons.filter_map(|cron| cron.metadata.get("desiredReplicas")?.trim().parse::<u32>().ok());
+        counts.any(|pods| pods > 1)
+    }
+
     /// Validates the triggers. Local credentials cannot appear later, so a missing one is an error too.
     pub(crate) fn check(&self) -> Result<SignalSpec, String> {
         let spec = self.config.spec().map_err(|invalid| invalid.to_string())?;

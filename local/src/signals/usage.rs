@@ -35,13 +35,13 @@ pub(super) struct Sampler {
 /// A pod's counters at one moment.
 #[derive(Clone, Copy)]
 pub(crate) struct Counters {
-    at: Moment,
-    cpu: Duration,
+    pub(crate) at: Moment,
+    pub(crate) cpu: Duration,
     pub(crate) bytes: Option<u64>,
 }
 
 /// The latest counters of each pod. The key has the pid because a restarted process counts from zero.
-pub(crate) type Histories = BTreeMap<(PodName, u32), VecDeque<Counters>>;
+type Histories = BTreeMap<(PodName, u32), VecDeque<Counters>>;
 
 impl Sampler {
     pub(super) async fn run(mut self, window: Duration, report: impl Fn(Reading)) -> Infallible {
@@ -82,7 +82,7 @@ impl Sampler {
 }
 
 /// Adds the current counters to each history, and forgets the processes that are gone.
-pub(crate) fn advance(mut histories: Histories, processes: Vec<PodProcess>, memory: bool) -> Histories {
+fn advance(mut histories: Histories, processes: Vec<PodProcess>, memory: bool) -> Histories {
     let advanced = processes.into_iter().filter_map(|process| {
         let counters = read(&process, memory)?;
         let pid = process.container.and_then(Result::ok).map_or(process.pid, |cgroup| cgroup.pid);
@@ -129,7 +129,7 @@ fn proportional_size(process: &Process) -> Option<u64> {
 }
 
 /// The average CPU use over a history that has at least two samples.
-pub(crate) fn cores(history: &VecDeque<Counters>) -> Option<f64> {
+fn cores(history: &VecDeque<Counters>) -> Option<f64> {
     let window = history.back()?.at.since(history.front()?.at);
     // The sum drops when a process leaves the tree without being waited for.
     let steps = history.iter().zip(history.iter().skip(1));

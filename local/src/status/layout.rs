@@ -65,7 +65,7 @@ fn block(revision: &Revision, place: Place, route: Option<&ServiceRoute>) -> Str
     rows.add("pods", &revision.pod_counts());
     status.pods.iter().for_each(|of| rows.add("", &pod(of)));
     revision.obstacle.iter().for_each(|obstacle| rows.add("waiting", obstacle));
-    revision.exposure.iter().chain(&revision.second_pod).for_each(|warning| rows.add("warning", warning));
+    revision.advice.iter().for_each(|advice| rows.add("advice", advice));
     if revision.restarts > 0 {
         rows.add("restarts", &revision.restarts.to_string());
     }

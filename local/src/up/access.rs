@@ -22,6 +22,8 @@ pub(super) struct Published {
     pub(super) source: Source,
     pub(super) hosts: Vec<Host>,
     pub(super) port: Option<u16>,
+    /// Whether other machines reach `port`.
+    pub(super) is_port_public: bool,
     pub(super) guards: Option<Arc<Guards>>,
 }
 
@@ -100,7 +102,8 @@ impl Access {
         for (name, own) in &mut both.services {
             let Some(other) = refused.services.get(name) else { continue };
             own.hosts = self.common_hosts(name, &own.hosts, &other.hosts);
-            own.port = own.port.filter(|port| other.port == Some(*port));
+            own.port =
+                own.port.filter(|port| other.port == Some(*port) && (other.is_port_public || !own.is_port_public));
             let checks = other.guards.as_ref().filter(|guards| guards.controls_access());
             own.guards = guards::both(own.guards.take(), checks.map(|guards| Arc::new(guards.access_checks())));
         }

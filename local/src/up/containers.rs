@@ -52,26 +52,38 @@ impl<'a> Containers<'a> {
         let documents = all.iter().map(document).collect();
         let mut containers = Containers { all, documents, defaults, left_alone: BTreeMap::new(), needed };
         let roots = containers.needed.clone();
-        containers.left_alone = containers.excluded();
+        containers.left_alone = containers.excluded(&roots);
         containers.needed.extend(containers.dependencies());
         containers.left_alone.extend(containers.unneeded(roots));
         containers
     }
 
-    fn excluded(&self) -> BTreeMap<String, Reason> {
+    /// The containers that are left alone whatever they serve. Those that `roots` or a labelled one need count as
+    /// labelled, unless others reach them without us.
+    fn excluded(&self, roots: &BTreeSet<String>) -> BTreeMap<String, Reason> {
         // Reading the services reports these errors again, as it does those of the next two functions.
         let errors = Errors::default();
-        let mut excluded = BTreeMap::new();
-        for (container, labels) in self.each(&errors) {
-            let wishes = Wishes {
-                is_enabled: yaml::boolean(&Own::Labels(labels).get(ENABLE)),
-                is_labelled: is_labelled(container),
-                labelled_only: self.defaults.labelled_only,
-            };
-            let reason = scope::exclusion(container, wishes, self.replicas(container));
-            excluded.extend(reason.map(|reason| (self.name_of(container), reason)));
+        let all =
+            Vec::from_iter(self.each(&errors).map(|(container, labels)| (self.name_of(container), container, labels)));
+        let mut needed = roots.clone();
+        loop {
+            let before = needed.len();
+            let mut excluded = BTreeMap::new();
+            for (name, container, labels) in &all {
+                let wishes = Wishes {
+                    is_enabled: yaml::boolean(&Own::Labels(labels.clone()).get(ENABLE)),
+                    is_labelled: is_labelled(container),
+                    is_needed: needed.contains(name),
+                };
+                match scope::exclusion(container, wishes, self.replicas(container)) {
+                    Some(reason) => _ = excluded.insert(name.clone(), reason),
+                    None => needed.extend(self.needs(container, labels).into_iter().map(|entry| entry.service)),
+                }
+            }
+            if needed.len() == before {
+                return excluded;
+            }
         }
-        excluded
     }
 
     /// The names that the containers with a pod need.
@@ -231,7 +243,7 @@ impl<'a> Containers<'a> {
         if reason.is_some() {
             return None;
         }
-        ports::check(container, labels, &read, context.defaults);
+        ports::check(container, labels, &read, port, context.defaults);
         context.notes.extend(self.notes(container).into_iter().map(|note| format!("{project}/{service}: {note}")));
         Some((name, read))
     }
@@ -241,12 +253,20 @@ impl<'a> Containers<'a> {
         let mut notes = Vec::from_iter(missing.map(|other| format!("it depends on {other}, which has no container")));
         if !container.restored.is_empty() {
             let names = Vec::from_iter(container.restored.iter().map(String::as_str)).join(", ");
-            let command = format!("docker compose create --force-recreate {}", container.service);
+            let command = format!("docker compose up -d --force-recreate {}", container.service);
             notes.push(format!(
                 "its depends_on label lacks {names}, which zeroscale wakes all the same; `{command}` mends it"
             ));
         }
-        notes.extend(ports::bypasses(container));
+        for hook in &container.steps.hooks {
+            notes.push(format!("only Compose runs its `{hook}`, so its container is left running, and never sleeps"));
+        }
+        for key in container.steps.copies.iter().filter(|_| container.found == Phase::Created) {
+            notes
+                .push(format!("only Compose copies its `{key}` into it, so start it once with `docker compose up -d`"));
+        }
+        let effect = "a connection there neither wakes the container nor keeps it awake";
+        notes.extend(ports::bypasses(container).iter().map(|way| format!("{way}, which bypasses zeroscale: {effect}")));
         notes
     }
 
@@ -275,6 +295,9 @@ impl<'a> Containers<'a> {
             }
             let outlook = match container.found {
                 Phase::Created if may_start => "; it has never run, so zeroscale starts it once",
+                Phase::Created if container.steps.before_start(Phase::Created).is_some() => {
+                    "; its start needs Compose, so run `docker compose up -d`"
+                }
                 Phase::Created | Phase::Exited => "; zeroscale does not start it",
                 _ => "",
             };

@@ -23,8 +23,8 @@ pub(super) struct Defaults {
     pub(super) listen: SocketAddr,
     /// `--compose` names more than one.
     pub(super) has_several_projects: bool,
-    /// Containers without a label of ours are left alone.
-    pub(super) labelled_only: bool,
+    /// The ports of the sockets that systemd has passed.
+    pub(super) passed_ports: BTreeSet<u16>,
     settings: Given,
 }
 
@@ -36,7 +36,6 @@ impl Defaults {
         let mut settings = flags.given();
         settings.extend(load);
         let has_several_projects = BTreeSet::from_iter(&compose.projects).len() > 1;
-        let labelled_only = compose.labelled_only;
         Defaults {
             compat,
             max_pods,
@@ -44,7 +43,7 @@ impl Defaults {
             readiness_timeout,
             listen,
             has_several_projects,
-            labelled_only,
+            passed_ports: BTreeSet::new(),
             settings,
         }
     }

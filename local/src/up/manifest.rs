@@ -17,16 +17,18 @@ use super::{apps, guards, knative_service, needs, urls};
 use crate::compose::Described;
 use input::yaml::Node;
 use routes::guards::Guards;
+use routes::host::covers as covers_host;
 use routes::{Certificate, Host};
+use runtime::tls::pem;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use supervisor::config::Form;
 
-/// Of all `NAME_URL` variables, which the reaper takes in one message with a pod's command.
-const URL_BYTES_MAX: usize = 92 << 10;
+/// Of all `ZEROSCALE_URL_NAME` variables, which the reaper takes in one message with a pod's command.
+const URL_BYTES_MAX: usize = 120 << 10;
 /// What one of them takes beside the name.
-const URL_BYTES: usize = 42;
+const URL_BYTES: usize = 52;
 
 /// What the files and the containers say.
 #[derive(Default)]
@@ -34,6 +36,8 @@ pub(super) struct Manifest {
     pub(super) services: BTreeMap<String, Service>,
     /// Further ports that serve all services by host.
     pub(super) listeners: BTreeMap<u16, Listener>,
+    /// Each host that a certificate is listed for, with each name in that certificate.
+    certified: Vec<(Host, Host)>,
     /// Documents of other kinds, and fields that have no effect.
     pub(super) notes: Vec<String>,
     pub(super) mistakes: Vec<Mistake>,
@@ -130,7 +134,7 @@ pub(super) fn read(files: &[PathBuf], described: &Described, defaults: &Defaults
     manifest.check_conflicts(&errors);
     manifest.check_foreign_guards(&errors);
     manifest.check_needs(defaults, &errors);
-    manifest.notes.extend(urls::clashes(&manifest));
+    manifest.mistakes.extend(urls::without_prefix(&manifest));
     let blame = errors.blame();
     let texts = files.iter().cloned().map(Source::File).zip(texts).filter(|(_, text)| !text.is_empty());
     let of_containers = [(Source::Containers, containers.text())];
@@ -182,7 +186,7 @@ fn meant_for_other(document: &Field<'_>) -> Option<&'static str> {
         );
     }
     document.get("services").exists().then_some(
-        "this looks like a Compose file; run `docker compose create`, and then `zeroscale up --compose PROJECT` \
+        "this looks like a Compose file; run `docker compose up -d`, and then `zeroscale up --compose PROJECT` \
          (docs/machine/containers.md). To run commands, list them under `apps`",
     )
 }
@@ -332,14 +336,27 @@ impl Reader<'_> {
             Some((path, bytes.ok()?))
         });
         let ((path, chain), (_, key)) = chain.zip(key)?;
-        runtime::tls::pem::certified_key(&chain, &key).map_err(|error| entry.error(error)).ok()?;
+        let names = pem::dns_names(&*pem::certified_key(&chain, &key).map_err(|error| entry.error(error)).ok()?);
         let pair = Arc::new(Certificate { name: path.to_string_lossy().into(), chain, key });
         let hosts = Some(hosts(&entry.get("hosts"))).filter(|hosts| !hosts.is_empty()).unwrap_or(vec![Host::Any]);
+        for name in names.iter().filter_map(|name| name.parse::<Host>().ok()) {
+            self.manifest.certified.extend(hosts.iter().map(|host| (host.clone(), name.clone())));
+        }
         Some(hosts.into_iter().map(|host| (host, pair.clone())).collect())
     }
 }
 
 impl Manifest {
+    /// Whether a listener serves `host` with a certificate that names it.
+    pub(super) fn has_certificate(&self, host: &Host) -> bool {
+        // A certificate's wildcard stands for one label.
+        let names = |named: &Host| match named {
+            Host::Subdomains(parent) => named == host || covers_host(&Host::OneLabel(parent.clone()), host),
+            _ => named == host,
+        };
+        self.certified.iter().any(|(listed, named)| covers_host(listed, host) && names(named))
+    }
+
     /// The services that are not workers.
     pub(super) fn servers(&self) -> impl Iterator<Item = (&String, &Service)> {
         self.services.iter().filter(|(_, service)| !service.worker)
@@ -349,6 +366,7 @@ impl Manifest {
         let mut access = Access::default();
         for (name, service) in &self.services {
             let mut published = Published {
+                is_port_public: !service.port_ip.is_loopback(),
                 source: service.source.clone(),
                 hosts: Vec::new(),
                 port: None,
@@ -443,7 +461,8 @@ impl Manifest {
             }
             url_bytes += name.len() + URL_BYTES;
             if url_bytes > URL_BYTES_MAX {
-                let problem = format!("too many services; the URLs of more than {count} with such names exceed 92 KiB");
+                let problem =
+                    format!("too many services; the URLs of more than {count} with such names exceed 120 KiB");
                 return errors.add(format_args!("{}: {problem}", service.place));
             }
         }

@@ -2,6 +2,7 @@
 
 use super::script;
 use super::template::Template;
+use super::urls;
 use super::yaml::Field;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -23,7 +24,7 @@ const OF_BASH: [&str; 8] = ["source", "[[", "pushd", "popd", "declare", "shopt",
 #[derive(Debug)]
 pub(super) struct Mistake {
     pub(super) text: String,
-    /// `check` fails. A Knative Service only gets a warning, because released versions have accepted it.
+    /// `check` fails. A stored Knative Service must still load, so it only gets a warning.
     pub(super) is_error: bool,
     /// The platform logs it too, when it gets the revision.
     pub(super) is_about_program: bool,
@@ -38,8 +39,13 @@ pub(super) struct Places<'a> {
 
 impl Mistake {
     /// Something that loads and may be meant, so `check` only warns.
-    fn doubt(field: &Field<'_>, problem: impl Display) -> Mistake {
+    pub(super) fn doubt(field: &Field<'_>, problem: impl Display) -> Mistake {
         Mistake { text: format!("{}: {problem}", field.place()), is_error: false, is_about_program: false }
+    }
+
+    /// Something that loads, but cannot be meant.
+    pub(super) fn error(field: &Field<'_>, problem: impl Display) -> Mistake {
+        Mistake { is_error: true, ..Mistake::doubt(field, problem) }
     }
 }
 
@@ -61,7 +67,7 @@ pub(super) fn find(template: &Template, places: &Places<'_>, is_error: bool) -> 
     let words = arguments.iter().map(|word| (&places.command, String::new(), word));
     let values = template.env.iter().map(|(name, value)| (&places.environment, format!("{name}: "), value));
     for (field, subject, text) in words.chain(values) {
-        if let Some(problem) = unexpanded(text, |name| name == "PORT" || name.ends_with("_URL")) {
+        if let Some(problem) = unexpanded(text, |name| name == "PORT" || name.starts_with(urls::PREFIX)) {
             all.push(mistake(field, subject + &problem));
         } else if let Some(problem) = unexpanded(text, |name| is_set(name, template)).or_else(|| tilde(text)) {
             all.push(Mistake::doubt(field, subject + &problem));
@@ -180,8 +186,8 @@ mod tests {
 
     #[test]
     fn only_our_variables_in_a_shells_spelling_are_reported() {
-        let is_ours = |name: &str| ["PORT", "API_URL"].contains(&name);
-        for text in ["$PORT", "--port=${PORT}", "127.0.0.1:$PORT/a", "$API_URL/v1"] {
+        let is_ours = |name: &str| ["PORT", "ZEROSCALE_URL_API"].contains(&name);
+        for text in ["$PORT", "--port=${PORT}", "127.0.0.1:$PORT/a", "$ZEROSCALE_URL_API/v1"] {
             assert!(unexpanded(text, is_ours).is_some_and(|advice| advice.contains("; write $(")), "{text}");
         }
         for text in ["$(PORT)", "{port}", "$$PORT", "$PORTAL", "pa$word", "$", "PORT"] {

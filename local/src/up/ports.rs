@@ -10,9 +10,9 @@ use super::yaml::{Blame, Errors};
 use super::{revision, urls};
 use crate::instance::sockets::Sockets;
 use activator::Activator;
-use http::uri::Authority;
 use routes::config::{Listener, Port, RouteConfig};
 use routes::guards::Guards;
+use routes::guards::HttpsRedirect;
 use routes::rule::{Audience, Route, Rule};
 use routes::{Backend, Filters, Host, Target};
 use runtime::host_limit::HostLimit;
@@ -21,6 +21,8 @@ use runtime::net::listen::listen;
 use status::Share;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
+use std::io::ErrorKind;
+use std::net::IpAddr;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
@@ -28,12 +30,12 @@ use std::sync::Arc;
 const REMOVED_MAX: usize = 1000;
 
 pub(super) struct Ports {
-    /// The address of `--listen`. The other public ports are on its IP address.
+    /// The address of `--listen`. The listeners are on its IP address.
     main: SocketAddr,
     sockets: Sockets,
     fds: Budget,
-    /// The public ports that the activator has, and whether each speaks TLS.
-    open: BTreeMap<u16, bool>,
+    /// The public ports that the activator has, each with whether it speaks TLS, and its address.
+    open: BTreeMap<u16, (bool, IpAddr)>,
     /// By service. A removed service keeps its port, because its siblings' pods still have the URL.
     internal: BTreeMap<String, u16>,
     /// The ports that systemd has passed, and that no service or listener has had. They serve like the main one.
@@ -49,14 +51,15 @@ impl Ports {
     /// Gives the activator the sockets of all new ports, or none.
     pub(super) fn open(&mut self, manifest: &Manifest, activator: &Activator) -> Result<(), Blame> {
         let errors = Errors::default();
-        // By port: whether it speaks TLS, where it is written, and the service that has it.
-        let mut wanted = BTreeMap::from([(self.main.port(), (false, "--listen", None))]);
+        // By port: whether it speaks TLS and its address, where it is written, and the service that has it.
+        let ip = self.main.ip();
+        let mut wanted = BTreeMap::from([(self.main.port(), ((false, ip), "--listen", None))]);
         for (port, listener) in &manifest.listeners {
-            wanted.insert(*port, (listener.certificates.is_some(), &listener.place, None));
+            wanted.insert(*port, ((listener.certificates.is_some(), ip), &listener.place, None));
         }
         for (name, service) in &manifest.services {
             let Some((port, place)) = &service.port else { continue };
-            if wanted.insert(*port, (false, place, Some(name))).is_some() {
+            if wanted.insert(*port, ((false, service.port_ip), place, Some(name))).is_some() {
                 errors.add_about(name, format_args!("{place}: {port} is the port of --listen"));
             }
         }
@@ -64,7 +67,7 @@ impl Ports {
             wanted.keys().copied().chain(manifest.broken.values().filter_map(|broken| broken.port)),
         );
         for port in self.sockets.passed_ports() {
-            wanted.entry(port).or_insert((false, "socket activation", None));
+            wanted.entry(port).or_insert(((false, ip), "socket activation", None));
         }
         let needed = (wanted.len() + manifest.servers().count()) as u64;
         if !self.fds.can_spare(needed) {
@@ -72,13 +75,15 @@ impl Ports {
             return Err(errors.blame().unwrap_or_default());
         }
         let mut sockets = Vec::new();
-        for (port, (_, place, service)) in wanted.iter().filter(|(port, (tls, ..))| self.open.get(port) != Some(tls)) {
-            let address = SocketAddr::new(self.main.ip(), *port);
+        for (port, ((_, ip), place, service)) in
+            wanted.iter().filter(|(port, (kind, ..))| self.open.get(port) != Some(kind))
+        {
+            let address = SocketAddr::new(*ip, *port);
             let problem = |error| format!("{place}: cannot listen on {address}: {error}");
             match (self.sockets.on(address), service) {
                 (Ok(all), _) => sockets.extend(all.into_iter().map(|socket| (socket, false))),
-                // TLS was turned on or off. The activator binds it again once it has closed the old socket.
-                (Err(_), _) if self.open.contains_key(port) => {}
+                // Its TLS or its address has changed. The activator binds it again once it has closed the old socket.
+                (Err(error), _) if self.open.contains_key(port) && error.kind() == ErrorKind::AddrInUse => {}
                 (Err(error), Some(service)) => errors.add_about(service, problem(error)),
                 (Err(error), None) => errors.add(problem(error)),
             }
@@ -105,7 +110,7 @@ impl Ports {
         self.sockets.release();
         self.spare.retain(|port| !claimed.contains(port));
         sockets.into_iter().for_each(|(socket, internal)| activator.provide_socket(socket, internal));
-        self.open = wanted.into_iter().map(|(port, (tls, ..))| (port, tls)).collect();
+        self.open = wanted.into_iter().map(|(port, (kind, ..))| (port, kind)).collect();
         self.internal.retain(|name, _| !internal.contains_key(name));
         // Removed services keep their ports only while descriptors abound.
         let kept = (1..=REMOVED_MAX).take_while(|kept| self.fds.can_spare(4 * (needed + *kept as u64))).count();
@@ -114,7 +119,7 @@ impl Ports {
         Ok(())
     }
 
-    /// `NAME_URL` for each service.
+    /// `ZEROSCALE_URL_NAME` for each service.
     pub(super) fn variables(&self, manifest: &Manifest) -> Vec<(OsString, OsString)> {
         let variable =
             |(name, port): (&String, &u16)| (urls::variable(name).into(), format!("http://127.0.0.1:{port}").into());
@@ -123,7 +128,7 @@ impl Ports {
 
     pub(super) fn url(&self, service: &str) -> String {
         let port = self.main.port();
-        let scheme = if self.open.get(&port) == Some(&true) { "https" } else { "http" };
+        let scheme = if self.open.get(&port).is_some_and(|(tls, _)| *tls) { "https" } else { "http" };
         format!("{scheme}://{service}.localhost:{port}")
     }
 
@@ -132,6 +137,9 @@ impl Ports {
         let mut config = RouteConfig { version, ..RouteConfig::default() };
         let mut by_host = Vec::new();
         let mut by_port = BTreeMap::new();
+        // A proxy in front is there for `hosts`, so without them a peer whose user is unknown is taken for the owner.
+        let has_hosts = manifest.services.values().any(|service| !service.hosts.is_empty());
+        let own_audience = Audience::Owner { admits_unknown_user: !has_hosts };
         // A port stays open while its service is removed or unpublished.
         for number in self.internal.values() {
             by_port
@@ -144,7 +152,7 @@ impl Ports {
             let Some((shares, published)) = traffic.get(name).zip(access.services.get(name)) else { continue };
             let guards = published.guards.as_ref();
             let public = route(name, shares, guards, Audience::Public);
-            by_host.extend(named_routes(name, shares, published, service.rewritten_host.as_ref()));
+            by_host.extend(named_routes(name, shares, published, manifest, own_audience));
             by_port.extend(published.port.map(|number| (number, vec![(Host::Any, public)])));
             let internal = route(name, shares, None, Audience::Siblings { skips_guards: guards.is_some() });
             by_port.extend(self.internal.get(name).map(|number| (*number, vec![(Host::Any, internal)])));
@@ -170,6 +178,9 @@ impl Ports {
             let routes = || if is_served { by_host.clone() } else { Vec::new() };
             config.ports.entry(number).or_insert_with(|| Arc::new(port(number, routes())));
         }
+        for (number, port) in &mut config.ports {
+            Arc::make_mut(port).ip = self.open.get(number).map(|(_, ip)| *ip);
+        }
         config
     }
 }
@@ -179,10 +190,12 @@ fn named_routes(
     name: &str,
     shares: &[Share],
     published: &Published,
-    rewritten_host: Option<&Authority>,
+    manifest: &Manifest,
+    own_audience: Audience,
 ) -> Vec<(Host, Arc<Route>)> {
     let guards = published.guards.as_ref();
-    let listed = |shares: &[Share]| {
+    let rewritten_host = manifest.services.get(name).and_then(|service| service.rewritten_host.as_ref());
+    let listed = |shares: &[Share], guards: Option<&Arc<Guards>>| {
         let mut route = Arc::unwrap_or_clone(route(name, shares, guards, Audience::Public));
         route.rules.iter_mut().for_each(|rule| rule.filters.host = rewritten_host.cloned());
         Arc::new(route)
@@ -194,11 +207,16 @@ fn named_routes(
     let mut routes = Vec::new();
     for (host, shares) in targets {
         let is_listed = published.hosts.contains(&host);
-        let route = if is_listed { listed(&shares) } else { route(name, &shares, guards, Audience::ThisMachine) };
+        let route = if is_listed { listed(&shares, guards) } else { route(name, &shares, guards, own_audience) };
         routes.push((host, route));
     }
-    let public = listed(shares);
-    routes.extend(published.hosts.iter().map(|host| (host.clone(), public.clone())));
+    let public = listed(shares, guards);
+    let mut redirecting = guards.map(|guards| Guards::clone(guards)).unwrap_or_default();
+    redirecting.https_redirect.get_or_insert(HttpsRedirect::ExceptChallenges);
+    let certified = listed(shares, Some(&Arc::new(redirecting)));
+    for host in &published.hosts {
+        routes.push((host.clone(), if manifest.has_certificate(host) { &certified } else { &public }.clone()));
+    }
     routes
 }
 

@@ -6,10 +6,13 @@ use super::probe::Probe;
 use super::template::Template;
 use super::triggers::Triggers;
 use crate::instance::flags::idle_time;
-use crate::settings::{CONTAINER_START_SECONDS, ONLY_TRIGGERS, asks_for_scale, not_for_workers};
+use crate::settings::{
+    CONTAINER_START_SECONDS, ONLY_TRIGGERS, needing_more_pods, not_for_workers, runs_once_by_default,
+};
 use crate::signals::{self, Signals};
 use knative::annotations::{algorithm, keys, metric, without_cluster};
 use model::compat::Compat;
+use model::revision::Metric;
 use model::revision::{Aggregation, RevisionId};
 use model::service::{Protocol, ServiceSpec};
 use model::settings::{self, Given, Platform, Problem, sleep_after};
@@ -17,12 +20,22 @@ use policy::hpa::{Quantities, Resource, ResourceTarget};
 use policy::scaling::{capacity, doze};
 use policy::signal::Requests;
 use std::time::Duration;
+use supervisor::config::Form;
 use supervisor::config::{App, Probing, Startup};
 use supervisor::container::existing::Container;
 
+/// Whether a service may run several times without a number of pods among its settings. The format of a Knative
+/// Service promises a stateless app.
+pub(super) fn may_scale_out(form: Form, triggers: Option<&Triggers>) -> bool {
+    form == Form::Knative || triggers.is_some_and(|triggers| triggers.file.schedules_several_pods())
+}
+
 /// The template's settings, with the flags as their defaults.
-fn given(template: &Template, defaults: &Defaults) -> Given {
+fn given(template: &Template, may_scale_out: bool, defaults: &Defaults) -> Given {
     let mut given = Given::default();
+    if may_scale_out {
+        given.set(&settings::MAX_SCALE, settings::usual_max_scale());
+    }
     // As in Knative, an edit of the minimum does not change the initial scale.
     given.set(&settings::INITIAL_SCALE, 0);
     given.extend(&defaults.settings_for(template));
@@ -43,18 +56,44 @@ pub(super) fn id(revision: &str) -> RevisionId {
 pub(super) fn check(
     template: &Template,
     mut errors: Vec<(String, String)>,
-    has_triggers: bool,
+    (form, triggers): (Form, Option<&Triggers>),
     defaults: &Defaults,
 ) -> Vec<(String, String)> {
-    if defaults.compat == Compat::Strict && (template.worker || has_triggers) {
+    if defaults.compat == Compat::Strict && (template.worker || triggers.is_some()) {
         let key = if template.worker { WORKER } else { TRIGGERS };
         errors.push((key.to_owned(), "--compat strict scales on requests only".to_owned()));
     }
     if errors.is_empty() {
-        let given = given(template, defaults);
+        let given = given(template, may_scale_out(form, triggers), defaults);
         spec("", template, &given, defaults, &mut |key, problem| errors.push((key.to_owned(), problem)));
     }
     errors
+}
+
+/// What a template has that would add pods, if its service runs once by default.
+pub(super) enum Unheeded {
+    /// This setting has no other purpose.
+    Setting(&'static str),
+    /// A limit or a trigger is useful for one pod too.
+    LimitOrTrigger,
+}
+
+pub(super) fn unheeded(
+    template: &Template,
+    form: Form,
+    triggers: Option<&Triggers>,
+    defaults: &Defaults,
+) -> Option<Unheeded> {
+    let mut given = given(template, may_scale_out(form, triggers), defaults);
+    let (spec, _) = given.resolve("", Platform::Local);
+    if !runs_once_by_default(&spec, &given) {
+        return None;
+    }
+    // A flag is meant for the other services too.
+    given = template.given();
+    let setting = resource(template).map(|_| &settings::METRIC).or(needing_more_pods(&spec, &given).next());
+    let has_other = template.concurrency > 0 || triggers.is_some() || spec.scale.metric == Metric::Rps;
+    setting.map(|setting| Unheeded::Setting(setting.name)).or(has_other.then_some(Unheeded::LimitOrTrigger))
 }
 
 /// The resource that it scales on in place of request load, and the target if it has one.
@@ -170,7 +209,7 @@ fn apply_sleep_after(spec: &mut ServiceSpec, template: &Template, defaults: &Def
 /// Reports the settings that are valid by themselves, but cannot be carried out with the others.
 fn check_conflicts(spec: &ServiceSpec, template: &Template, defaults: &Defaults, error: Report<'_>) {
     if template.worker {
-        not_for_workers(spec).for_each(|setting| error(setting.annotation, ONLY_TRIGGERS.into()));
+        not_for_workers(&template.given()).for_each(|setting| error(setting.annotation, ONLY_TRIGGERS.into()));
     }
     if let Some((key, _)) = keys::MIN_SCALE.find(&template.annotations)
         && (1..spec.bounds.min_scale.unsigned_abs()).contains(&defaults.max_pods)
@@ -193,13 +232,11 @@ pub(super) fn resolve(
     service: &str,
     revision: &str,
     template: &Template,
-    has_triggers: bool,
+    may_scale_out: bool,
     defaults: &Defaults,
 ) -> App {
-    let given = given(template, defaults);
+    let given = given(template, may_scale_out, defaults);
     let spec = spec(service, template, &given, defaults, &mut |_, _| {});
-    let scales =
-        has_triggers || resource(template).is_some() || asks_for_scale(&spec, |setting| given.get(setting).is_some());
     let probe = &template.probe;
     let usual = Probing::default();
     let attempt = |probe: &Probe| seconds(probe.timeout).unwrap_or(defaults.readiness_timeout);
@@ -214,7 +251,7 @@ pub(super) fn resolve(
             is_job: container.is_job,
         }),
         fixed_port: template.fixed_port,
-        stops_first: !scales,
+        may_stop_slowly: given.get(&settings::STOP_TIMEOUT).is_none() && !template.is_in_container(),
         expand: true,
         worker: template.worker,
         container_port: if template.worker { None } else { start.container_port },

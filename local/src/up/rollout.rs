@@ -12,6 +12,8 @@ use super::manifest::{Edit, Manifest};
 use super::named_files::NamedFiles;
 use super::ports::Ports;
 use super::running::{Desired, Running};
+use super::service::Service;
+use super::traffic;
 use super::yaml::Blame;
 use super::{isolation, probe, revision};
 use crate::assemble::Components;
@@ -26,6 +28,7 @@ use status::{Overview, ServiceRoute, Share};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
+use supervisor::stop_order::{self, Member};
 use tokio::sync::{mpsc, watch};
 use tokio::task::{AbortHandle, Id, JoinSet};
 use tokio::time::{Instant, sleep_until};
@@ -215,6 +218,7 @@ impl Rollout {
                 }
             }
             let named = self.ledger.with(manifest, &self.running.names());
+            let named = named.and_then(|named| traffic::check_copies(manifest, named, self.running.defaults()));
             match named.and_then(|named| self.ports.open(manifest, &self.actions.activator).map(|()| named)) {
                 Ok(named) => return Ok(named),
                 Err(further) => blame = Some(further),
@@ -273,10 +277,9 @@ impl Rollout {
             let described = self.manifest.services.get(service);
             let triggers = described.and_then(|service| service.triggers.clone());
             let is_dependency = described.is_some_and(|service| service.is_dependency);
-            let is_sticky = described.and_then(|service| service.rules.as_ref()).is_some_and(|rules| rules.is_sticky());
             let form = described.map(|service| service.form).unwrap_or_default();
             let needs = self.needs_of(service);
-            let has_triggers = triggers.is_some();
+            let may_scale_out = described.is_some_and(Service::may_scale_out);
             let hosts = described.map(|described| probe::hosts(service, described)).unwrap_or_default();
             for Share { revision, .. } in serving.iter().chain(next) {
                 let Some(template) = self.ledger.template(service, revision).cloned() else { continue };
@@ -290,18 +293,7 @@ impl Rollout {
                 let hosts = hosts.clone();
                 desired.insert(
                     revision.clone(),
-                    Desired {
-                        service,
-                        template,
-                        triggers,
-                        has_triggers,
-                        hosts,
-                        needs,
-                        is_dependency,
-                        is_sticky,
-                        standby,
-                        form,
-                    },
+                    Desired { service, template, triggers, may_scale_out, hosts, needs, is_dependency, standby, form },
                 );
             }
         }
@@ -339,14 +331,9 @@ impl Rollout {
     }
 
     fn any_is_exclusive<'a>(&self, service: &str, revisions: impl IntoIterator<Item = &'a String>) -> bool {
-        let has_triggers = self.manifest.services.get(service).is_some_and(|service| service.triggers.is_some());
+        let may_scale_out = self.manifest.services.get(service).is_some_and(Service::may_scale_out);
         let mut templates = revisions.into_iter().filter_map(|name| Some((name, self.ledger.template(service, name)?)));
-        templates.any(|(name, template)| self.running.is_exclusive(name, template, has_triggers))
-    }
-
-    fn is_limited_to_one_pod(&self, service: &str, revision: &str) -> bool {
-        let template = self.ledger.template(service, revision);
-        template.is_some_and(|template| self.running.is_limited_to_one_pod(revision, template))
+        templates.any(|(name, template)| self.running.is_exclusive(name, template, may_scale_out))
     }
 
     fn is_worker(&self, service: &str) -> bool {
@@ -367,10 +354,6 @@ impl Rollout {
     /// Moves a service's traffic now, or notes the revisions that it must wait for. With `alone`, they start
     /// without the old ones even if both could run.
     fn shift(&mut self, service: String, shares: Vec<Share>, alone: bool) {
-        let is_split = shares.iter().any(|share| share.revision != shares[0].revision);
-        if is_split && shares.iter().any(|share| self.is_limited_to_one_pod(&service, &share.revision)) {
-            warn!(service, "its traffic names several revisions, so each runs a copy despite the limit of one pod");
-        }
         // A new service has nothing to lose, and starts with its first request.
         let Some(serving) = self.serving.get(&service) else {
             let url = Some(self.url(&service)).filter(|url| !url.is_empty());
@@ -491,9 +474,10 @@ impl Rollout {
         let waited_for = self.actions.activator.load().into_iter().filter(|load| load.held > 0);
         let mut kept = waited_for.filter(|load| unused.remove(&*load.revision.name)).count();
         let snapshot = self.snapshots.borrow().clone();
-        let running = snapshot.revisions.values().filter(|view| !view.pods.is_empty());
-        let awaited = running.flat_map(|view| view.needs.iter()).filter(|need| need.is_awaited);
-        kept += awaited.filter(|need| unused.remove(&*need.revision.name)).count();
+        let running = Vec::from_iter(snapshot.revisions.iter().filter(|(_, view)| !view.pods.is_empty()));
+        let members = Vec::from_iter(running.iter().map(|(id, view)| Member::new(&id.name, &view.needs, false)));
+        let needed = running.iter().zip(stop_order::needed(&Vec::from_iter(&members)));
+        kept += needed.filter(|((id, _), is_needed)| *is_needed && unused.remove(&*id.name)).count();
         self.retire_at = (kept > 0).then(|| Instant::now() + RETIRE_EVERY);
         self.running.remove(&unused).await;
     }

@@ -19,14 +19,13 @@ pub(super) struct Desired {
     pub(super) template: Arc<Template>,
     /// `None` for a revision without traffic.
     pub(super) triggers: Option<Arc<Triggers>>,
-    /// Its service has triggers.
-    pub(super) has_triggers: bool,
+    /// See [`revision::may_scale_out`].
+    pub(super) may_scale_out: bool,
     /// See [`App::hosts`].
     pub(super) hosts: Vec<HeaderValue>,
     pub(super) needs: Arc<[Dependency]>,
     /// Another service needs its service.
     pub(super) is_dependency: bool,
-    pub(super) is_sticky: bool,
     /// See [`App::standby`].
     pub(super) standby: bool,
     pub(super) form: Form,
@@ -55,15 +54,14 @@ impl Running {
         self.revisions.keys().cloned().collect()
     }
 
-    /// Whether no other revision of its service may run beside it. `template` is its newest.
-    pub(super) fn is_exclusive(&self, name: &str, template: &Template, has_triggers: bool) -> bool {
-        let app = revision::resolve("", name, template, has_triggers, &self.defaults);
-        app.is_exclusive() || self.actions.pods.is_exclusive(&app.revision)
+    pub(super) fn defaults(&self) -> &Defaults {
+        &self.defaults
     }
 
-    pub(super) fn is_limited_to_one_pod(&self, name: &str, template: &Template) -> bool {
-        let app = revision::resolve("", name, template, false, &self.defaults);
-        app.spec.bounds.max_scale == 1 || self.actions.pods.is_pinned(&app.revision)
+    /// Whether no other revision of its service may run beside it. `template` is its newest.
+    pub(super) fn is_exclusive(&self, name: &str, template: &Template, may_scale_out: bool) -> bool {
+        let app = revision::resolve("", name, template, may_scale_out, &self.defaults);
+        app.is_exclusive() || self.actions.pods.is_exclusive(&app.revision)
     }
 
     /// Adds or changes these revisions, all in one step. Their pods keep running, unless they are put on standby.
@@ -75,27 +73,16 @@ impl Running {
             if known == Some(&desired) {
                 continue;
             }
-            let Desired {
-                service,
-                template,
-                triggers,
-                has_triggers,
-                hosts,
-                needs,
-                is_dependency,
-                is_sticky,
-                standby,
-                form,
-            } = &desired;
+            let Desired { service, template, triggers, may_scale_out, hosts, needs, is_dependency, standby, form } =
+                &desired;
             let app = App {
                 standby: *standby,
-                is_sticky: *is_sticky,
                 form: *form,
                 hosts: hosts.clone(),
                 needs: needs.clone(),
                 is_dependency: *is_dependency,
                 worker_probe: if template.worker && *is_dependency { template.worker_probe() } else { None },
-                ..revision::resolve(service, &name, template, *has_triggers, &self.defaults)
+                ..revision::resolve(service, &name, template, *may_scale_out, &self.defaults)
             };
             if known.is_none_or(|known| known.template != *template || known.triggers != *triggers) {
                 // Dropping the old signals removes the revision's, so it must come first.

@@ -12,6 +12,7 @@ fn of_setting(setting: &Setting) -> Value {
     let mut schema = match setting.kind {
         _ if *setting == METRIC => json!({"enum": ["concurrency", "rps", "cpu", "memory"]}),
         Kind::Choice(["false", "true"]) => json!({"type": "boolean"}),
+        Kind::Choice(["false", "true", other]) => json!({"enum": [false, true, other]}),
         Kind::Choice(words) => json!({"enum": words}),
         Kind::Count => json!({"type": "integer"}),
         _ if *setting == TARGET => json!({"type": ["number", "string"]}),
@@ -57,7 +58,10 @@ fn of_other(key: &str) -> Value {
             json!({"type": "string", "pattern": DURATION}),
             "The idle time before the last pod stops, such as `10m` or `2d`",
         ),
-        "port" => (port, "A port for this service alone, on the IP address of `--listen`"),
+        "port" => (
+            json!({"type": ["integer", "string"]}),
+            "An address for this service alone: `8081` on loopback, `\":8081\"` on all interfaces, or `IP:PORT`",
+        ),
         "hosts" => {
             (words, "The names under which other machines reach the service, such as `shop.example, *.shop.example`")
         }

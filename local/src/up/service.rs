@@ -5,12 +5,14 @@ use super::defaults::Defaults;
 use super::mistakes::Mistake;
 use super::name::Name;
 use super::named_files::NamedFiles;
+use super::revision::Unheeded;
 use super::stray_guards::{self, Foreign, Strays};
 use super::template::Template;
 use super::traffic::Target;
 use super::triggers::{self, Sources, Triggers};
 use super::yaml::{self, Field};
 use super::{guards, needs, revision};
+use crate::settings::how_to_scale_out;
 use crate::settings::{not_for_containers, refusal_for_run_command};
 use http::uri::Authority;
 use knative::annotations::without_cluster;
@@ -18,11 +20,14 @@ use model::compat::Compat;
 use routes::Host;
 use routes::guards::Guards;
 use routes::service::ServiceRules;
+use runtime::net::listen::parse_address;
 use std::collections::BTreeSet;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::num::NonZeroU16;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use supervisor::config::Form;
+use supervisor::container::run_command_hazard;
 
 /// Where a service or a listener is described.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -46,6 +51,8 @@ pub(super) struct Service {
     /// The `Host` that the app gets in place of one of `hosts`.
     pub(super) rewritten_host: Option<Authority>,
     pub(super) port: Option<(u16, String)>,
+    /// The address that `port` is on.
+    pub(super) port_ip: IpAddr,
     pub(super) rules: Option<Arc<ServiceRules>>,
     /// They do not apply to its siblings' requests.
     pub(super) guards: Option<Arc<Guards>>,
@@ -107,9 +114,25 @@ impl Draft<'_> {
             Form::Knative => without_cluster::refusals(&template.annotations, context.defaults.compat),
             _ => Vec::new(),
         };
-        for (key, problem) in revision::check(&template, admission, triggers.is_some(), context.defaults) {
+        for (key, problem) in revision::check(&template, admission, (own.form(), triggers.as_ref()), context.defaults) {
             own.get(&key).error(own.in_own_words(problem));
         }
+        let advice = how_to_scale_out(own.form());
+        context.mistakes.extend(revision::unheeded(&template, own.form(), triggers.as_ref(), context.defaults).map(
+            |it| match it {
+                Unheeded::Setting(key) => Mistake::error(&own.get(key), format!("has no effect on one copy; {advice}")),
+                Unheeded::LimitOrTrigger => Mistake::doubt(
+                    &written,
+                    format!("it runs once, whatever its load; {advice}, or else set that to 1"),
+                ),
+            },
+        ));
+        let fixed_port = template.fixed_port.map(|port| port.to_string());
+        let ports = ["{port}", "$(PORT)", fixed_port.as_deref().unwrap_or("{port}")];
+        if let Some(hazard) = run_command_hazard(&Vec::from_iter(template.command.iter().map(Into::into)), &ports) {
+            written.error(hazard);
+        }
+        let address = address(&own.get(PORT), context);
         let worker = template.worker;
         if worker {
             let fields = OF_REQUESTS.iter().map(|key| own.get(key));
@@ -125,7 +148,8 @@ impl Draft<'_> {
             traffic: Target::all_to_latest(),
             rewritten_host: rewritten_host(&own.get(REWRITE), &hosts),
             hosts,
-            port: port(&own.get(PORT)).map(|port| (port, own.get(PORT).place())),
+            port: address.map(|address| (address.port(), own.get(PORT).place())),
+            port_ip: address.map_or(Ipv4Addr::LOCALHOST.into(), |address| address.ip()),
             rules: Some(own.rules()).filter(|rules| *rules != ServiceRules::default()).map(Arc::new),
             worker,
             triggers: triggers.map(Arc::new),
@@ -140,6 +164,10 @@ impl Draft<'_> {
 }
 
 impl Service {
+    pub(super) fn may_scale_out(&self) -> bool {
+        revision::may_scale_out(self.form, self.triggers.as_deref())
+    }
+
     /// Takes account of access checks that may be meant for it.
     pub(super) fn heed(&mut self, strays: &Strays) {
         self.foreign_checks.extend_from_slice(&strays.foreign);
@@ -173,6 +201,21 @@ fn refuse_for_container(own: &Own<'_>, template: &Template) {
 
 pub(super) fn port(field: &Field<'_>) -> Option<u16> {
     field.parse("a port number").map(NonZeroU16::get)
+}
+
+/// A service's own address, which is written like `--listen`.
+fn address(field: &Field<'_>, context: &mut Context<'_>) -> Option<SocketAddr> {
+    let text = field.text()?.trim();
+    if text.contains(':') {
+        let address = parse_address(text, Ipv4Addr::LOCALHOST.into()).map_err(|error| field.error(error)).ok()?;
+        return if address.port() == 0 { field.invalid("must name a port other than 0") } else { Some(address) };
+    }
+    let port = port(field)?;
+    if !context.defaults.listen.ip().is_loopback() && !context.defaults.passed_ports.contains(&port) {
+        let advice = format!("write \":{port}\" for other machines, or 127.0.0.1:{port}");
+        context.notes.push(format!("{}: {port} is on loopback, unlike --listen; {advice}", field.place()));
+    }
+    Some((Ipv4Addr::LOCALHOST, port).into())
 }
 
 pub(super) fn hosts(field: &Field<'_>) -> Vec<Host> {

@@ -1,7 +1,12 @@
 //! Reads a Service's `spec.traffic`.
 
+use super::defaults::Defaults;
+use super::ledger::{Ledger, Traffic};
+use super::manifest::Manifest;
 use super::name::{Name, label};
+use super::revision;
 use super::yaml::{self, Field};
+use super::yaml::{Blame, Errors};
 use std::collections::BTreeSet;
 
 /// As many as a rule of the ingress has backends.
@@ -50,4 +55,29 @@ pub(super) fn read(list: &Field<'_>, saved_as: Option<&str>) -> Vec<Target> {
         list.error(format_args!("{} entries; the limit is {TARGETS_MAX}", targets.len()));
     }
     targets
+}
+
+/// Refuses traffic for several revisions of a service that runs once, because each of them would run a copy.
+pub(super) fn check_copies(
+    manifest: &Manifest,
+    (ledger, traffic): (Ledger, Traffic),
+    defaults: &Defaults,
+) -> Result<(Ledger, Traffic), Blame> {
+    let errors = Errors::default();
+    for (name, service) in &manifest.services {
+        let revisions = BTreeSet::from_iter(traffic.get(name).into_iter().flatten().map(|share| &share.revision));
+        let runs_once = |revision: &&String| {
+            let resolve = |template| revision::resolve(name, revision, template, service.may_scale_out(), defaults);
+            ledger.template(name, revision).is_some_and(|template| resolve(template).spec.bounds.max_scale == 1)
+        };
+        if let Some(once) = revisions.iter().find(|revision| revisions.len() > 1 && runs_once(revision)) {
+            let problem = "its traffic names several revisions, each of which would run a copy";
+            let advice = "send all traffic to one revision, without tags for others, or raise max-scale";
+            errors.add_about(
+                name,
+                format_args!("{}: {problem}, but {once} has a max-scale of 1; {advice}", service.place),
+            );
+        }
+    }
+    errors.blame().map_or(Ok((ledger, traffic)), Err)
 }

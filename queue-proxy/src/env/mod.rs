@@ -12,6 +12,7 @@ mod telemetry;
 #[cfg(test)]
 mod tests;
 
+use model::service::HoldSlot;
 pub use ports::Ports;
 use ports::parse_target;
 
@@ -149,7 +150,10 @@ fn read_config(env: &mut Env, app: SocketAddr, compat: Compat) -> Config {
 fn read_extensions(env: &mut Env, config: &mut Config) {
     config.app_protocol = env.own("ZEROSCALE_APP_PROTOCOL", str::parse).unwrap_or_default();
     config.has_h2c_port = env.raw("QUEUE_SERVING_PORT") == Some("8013");
-    config.hold_slot = read_optional_flag(env, "ZEROSCALE_HOLD_SLOT");
+    if !matches!(env.text("ZEROSCALE_HOLD_SLOT").as_str(), "" | "writes") {
+        config.hold_slot = if env.flag("ZEROSCALE_HOLD_SLOT") { HoldSlot::Always } else { HoldSlot::Never };
+    }
+    config.awake_after_accepted = env.duration("ZEROSCALE_AWAKE_AFTER_202");
     config.token_file = env.own_form("ZEROSCALE_TOKEN_FILE", "path");
     config.announce_to = env.own("ZEROSCALE_ANNOUNCE_ADDR", parse_target);
     config.knative_namespace = Some(env.text("SYSTEM_NAMESPACE")).filter(|namespace| !namespace.is_empty());

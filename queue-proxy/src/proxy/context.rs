@@ -1,6 +1,7 @@
 //! The state that a request carries through the phases.
 
 use super::reject::Rejection;
+use crate::awake::Cause;
 use crate::sidecar::{InFlightGuard, Sidecar};
 use http_proxy::admission::limiter::Permit;
 use http_proxy::admission::limiter::departure::WaitingClient;
@@ -90,6 +91,9 @@ impl RequestContext<'_> {
         tracing::debug!(peer = %self.downstream.peer, status, "the app has responded");
         self.telemetry.answered_at(status, at);
         let Some(in_flight) = &self.slot.in_flight else { return };
+        if status == 202 {
+            note_accepted(self.sidecar, at);
+        }
         if self.sidecar.retirement.is_due() && self.offer.is_none() {
             in_flight.consider_retiring(self.downstream);
         }
@@ -111,5 +115,13 @@ impl RequestContext<'_> {
             Poll::Ready(output) => Poll::Ready(Ok(output)),
             Poll::Pending => self.deadlines.poll_expired(cx).map(|reason| Err(reason.into())),
         })
+    }
+}
+
+/// Records that the app has responded with 202, and so works on after its response.
+#[cold]
+pub(super) fn note_accepted(sidecar: &Sidecar, at: Moment) {
+    if let Some(time) = sidecar.config.awake_after_accepted {
+        sidecar.awake.extend(Cause::Accepted, at + time);
     }
 }

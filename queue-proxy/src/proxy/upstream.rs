@@ -1,9 +1,11 @@
 //! Phase 4: send the request to the app and wait for the response head.
 
+use super::abandon::{self, AppCall, Kind};
 use super::app_exit;
 use super::context::RequestContext;
 use super::receive::{self, InboundRequest};
 use super::reject::Rejection;
+use super::version;
 use crate::dismiss;
 use http_body::Body as _;
 use http_proxy::body::Body;
@@ -18,6 +20,7 @@ use http_proxy::message::response::Reply;
 use http_proxy::protocol::h1::Hold;
 use http_proxy::server::abandoned::AbandonGuard;
 use model::compat::Compat;
+use model::service::HoldSlot;
 use std::pin::pin;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -41,18 +44,21 @@ pub(super) fn send(
         let mut take_body =
             |ctx: &mut RequestContext<'_>| ctx.telemetry.reads(std::mem::replace(&mut request.body, Body::empty()));
         let RequestContext { sidecar, downstream, .. } = *ctx;
-        if sidecar.config.hold_slot {
+        let kind = Kind::of(head);
+        // An HTTP/1 connection outlives a dropped call, and an HTTP/2 stream does not.
+        let is_detached = kind.runs_to_its_response(sidecar) && version::may_use_http2(sidecar, head);
+        if is_detached || sidecar.config.hold_slot == HoldSlot::Always {
             let body = take_body(ctx);
             // The detached task may outlive the context, so it needs deadlines of its own.
             let deadlines = receive::deadlines(sidecar, downstream, request.arrived, request.upload.as_ref());
             let sending = Box::pin(send_detached(ctx, head.clone(), body, delivery, deadlines));
             return sending.await;
         }
-        let guard = AbandonGuard { caller: ctx, call: &mut delivery };
+        let guard = AbandonGuard { caller: AppCall { ctx, kind }, call: &mut delivery };
         let result = {
             let sending =
-                pin!(app_exit::send(sidecar, downstream.pool_for(head), head, take_body(guard.caller), guard.call));
-            guard.caller.within_deadlines(sending).await
+                pin!(app_exit::send(sidecar, downstream.pool_for(head), head, take_body(guard.caller.ctx), guard.call));
+            guard.caller.ctx.within_deadlines(sending).await
         };
         // A timeout returns with the guard armed, because the app may still be working.
         let sent = result?;
@@ -128,7 +134,9 @@ async fn send_detached(
                     responses.count_abandoned();
                 }
                 slot.count_as_direct();
-                sending.await
+                let outcome = sending.await;
+                abandon::note_late_response(&sidecar, outcome.as_ref().ok().map(|reply| reply.head.status()));
+                outcome
             }
         };
         let _ = outcome_sender.send((outcome, slot));

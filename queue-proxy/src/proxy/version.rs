@@ -128,6 +128,16 @@ pub(crate) fn send(
     }
 }
 
+/// Returns whether [`send`] may choose HTTP/2.
+#[inline]
+pub(super) fn may_use_http2(sidecar: &Sidecar, head: &RequestHead) -> bool {
+    let protocol = sidecar.config.app_protocol;
+    let known = || *sidecar.app_version.evidence.lock();
+    let may_keep_version = || head.version == Version::HTTP_2 && known().http2 != Some(false);
+    protocol == AppProtocol::H2c
+        || protocol == AppProtocol::Auto && (may_keep_version() || known().http1 == Some(false))
+}
+
 /// Learns from an error, and sends the request again if only its version was wrong. `followed_evidence` is false if
 /// something else has chosen the version.
 async fn recover(
@@ -162,13 +172,14 @@ async fn recover(
 }
 
 /// Returns whether an HTTP/2 client's request is an upload that should keep its version, although HTTP/1 may serve.
+/// Go's HTTP/1 server, for one, stops reading a body once its response has begun.
 #[inline]
 fn is_upload(head: &RequestHead, body: &Body, delivery: &Delivery, known: &Evidence) -> bool {
     if body.is_end_stream() || known.http1 == Some(false) || known.http2_uploads == Some(false) {
         return false;
     }
     // A login holds for one connection, so all its requests must use the same version.
-    !head.has(Name::ContentLength) || (!delivery.has_login && body.is_arriving_by_http2())
+    !head.has(Name::ContentLength) || !delivery.has_login
 }
 
 /// Returns whether to send a request in HTTP/2, or `None` if the app must be probed first.

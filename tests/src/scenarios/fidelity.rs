@@ -64,7 +64,8 @@ pub async fn run(size: Size) -> anyhow::Result<[Comparison; 3]> {
 }
 
 async fn compare(shape: &'static str, load: &str, Size { window, .. }: Size) -> anyhow::Result<Comparison> {
-    let settings = [("container-concurrency", "5".to_owned()), ("window", format!("{window}s"))];
+    let settings =
+        [("container-concurrency", "5".to_owned()), ("max-scale", "10".to_owned()), ("window", format!("{window}s"))];
     let yaml = format!(
         "duration: {}\npod-start: {START_MILLIS}ms\nrequest-duration: {REQUEST_MILLIS}ms\nload: {{unit: rps, {load}}}\n{}",
         window * 6,

@@ -16,7 +16,8 @@ use tokio::net::TcpStream;
 
 /// An activator without revisions.
 fn start(changes: &Variables) -> ActivatorProcess {
-    ActivatorProcess::start(&PlatformFiles::default(), &[&[("ZEROSCALE_PLATFORM", "file:/dev/null")], changes].concat())
+    let usual = [("ZEROSCALE_PLATFORM", "file:/dev/null"), ("ZEROSCALE_TRUSTED_PEERS", "127.0.0.1")];
+    ActivatorProcess::start(&PlatformFiles::default(), &[&usual, changes].concat())
 }
 
 async fn until_kubelet_gets(program: &ActivatorProcess, text: &str) {
@@ -111,6 +112,16 @@ async fn an_unknown_revision_gets_knatives_404_and_the_side_ports_respond() {
     assert!(get(program.port("profiling"), "/debug/pprof/", "").await.starts_with("HTTP/1.1 404 "));
     let post = "POST /metrics HTTP/1.1\r\nhost: a\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
     assert!(exchange(program.metrics, post).await.starts_with("HTTP/1.1 405 "));
+}
+
+#[tokio::test]
+async fn only_a_listed_peer_chooses_a_revision_by_its_headers() {
+    let headers = "knative-serving-namespace: other\r\nknative-serving-revision: secret\r\n";
+    for (peers, is_obeyed) in [("", false), ("127.0.0.1", true)] {
+        let program = start(&[("ZEROSCALE_TRUSTED_PEERS", peers)]);
+        let response = get(program.http, "/", headers).await;
+        assert_eq!(response.contains("\"secret\" not found"), is_obeyed, "{response}");
+    }
 }
 
 #[tokio::test]

@@ -239,7 +239,7 @@ const LOG: &str = concat!(
 #[tokio::test]
 async fn each_request_to_a_revision_has_its_line_with_the_pod_and_the_trace() {
     let (pod, _) = pod().await;
-    let stage = Stage::start(&[("OBSERVABILITY_CONFIG", LOG)]).await;
+    let stage = Stage::start(&[("OBSERVABILITY_CONFIG", LOG), ("ZEROSCALE_TRUSTED_PEERS", "127.0.0.1")]).await;
     // Neither is a revision's.
     let unknown = "GET /u HTTP/1.1\r\nhost: other.default.svc.cluster.local\r\nconnection: close\r\n\r\n";
     // The route of the platform would take it.

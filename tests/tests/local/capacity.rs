@@ -48,7 +48,7 @@ async fn impatient(address: std::net::SocketAddr) {
 
 #[tokio::test]
 async fn when_clients_give_up_it_gets_advice_or_with_the_setting_pods_and_its_recording_replays() {
-    let learning = run("--name app --learn-capacity", ONE_WORKER).await;
+    let learning = run("--name app --learn-capacity --max-scale 10", ONE_WORKER).await;
     let advised = run("--name app", ONE_WORKER).await;
     let folder = learning.file("recording");
     let mut loads = JoinSet::new();

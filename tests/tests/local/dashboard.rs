@@ -158,9 +158,11 @@ async fn it_listens_only_on_loopback() {
 #[tokio::test]
 async fn the_demo_opens_its_dashboard_and_goes_on_after_the_load() {
     let ui = Ui::start(&["demo", "--ui", "--open", "--load", "1s"]).await;
-    let url = format!("http://{}/?token={}\n", ui.address, ui.token);
-    let opened = async || std::fs::read_to_string(ui.folder.path().join("opened")).is_ok_and(|text| text == url);
-    wait_for("the browser", opened).await.unwrap();
+    let opened = async || std::fs::read_to_string(ui.folder.path().join("opened")).unwrap_or_default();
+    let argument = poll(TIMEOUT, opened, |line| line.ends_with('\n')).await.unwrap();
+    let page = std::path::Path::new(argument.trim_end());
+    assert!(std::fs::read_to_string(page).unwrap().contains(&format!("url=http://{}/?token={}", ui.address, ui.token)));
+    assert!(!argument.contains(&ui.token) && page.metadata().unwrap().permissions().mode() & 0o077 == 0);
     let update = ui.update_with("a pod", "", |update| update["data"][0]["ready"].as_u64() > Some(0)).await;
     ui.process.logged("completed, 0 lost; pods 0 -> ").await;
     let service = format!("service={}", update["data"][0]["id"].as_str().unwrap());

@@ -13,13 +13,13 @@ while True:
 "#;
 
 #[tokio::test]
-async fn the_client_is_the_last_entry_of_x_forwarded_for() {
-    for (flags, expected) in [("", "127.0.0.1"), ("--trusted-proxies 127.0.0.1", "192.0.2.1, 127.0.0.1")] {
+async fn a_local_proxy_is_appended_to_x_forwarded_for_only_if_it_is_listed() {
+    for (flags, expected) in [("", "192.0.2.1"), ("--trusted-proxies 127.0.0.1", "192.0.2.1, 127.0.0.1")] {
         let instance = run(flags, ECHO).await;
         for general in ["", "", "te: trailers\r\n"] {
             let request = format!("GET / HTTP/1.1\r\nhost: a\r\n{general}x-forwarded-for: 192.0.2.1\r\n\r\n");
             let head = String::from_utf8(h1::fetch(instance.address, request.as_bytes()).await.unwrap().body).unwrap();
-            assert!(head.contains(&format!("\r\nX-Forwarded-For: {expected}\r\n")), "{head}");
+            assert!(head.to_lowercase().contains(&format!("\r\nx-forwarded-for: {expected}\r\n")), "{head}");
         }
     }
 }

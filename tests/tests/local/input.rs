@@ -23,7 +23,7 @@ fn every_program_has_help_and_a_version() {
 
 #[tokio::test]
 async fn typed_flags_take_effect_and_status_and_why_report_them() {
-    let flags = "--name app --metric RPS --target 3 --target-utilization-percentage 70%";
+    let flags = "--name app --metric RPS --max-scale 10 --target 3 --target-utilization-percentage 70%";
     let instance = Instance::listen(flags, &python("serve(listen())"), "0").await.unwrap();
     assert!(instance.address.ip().is_loopback());
     body(&instance, "/").await;

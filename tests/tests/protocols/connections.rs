@@ -10,6 +10,7 @@ use http_proxy::server::handled::Handled;
 use http_proxy::server::serve::{Port, PortService, Settings, serve_requests};
 use http_proxy::server::worker::{Worker, Workers};
 use model::compat::Compat;
+use model::service::HoldSlot;
 use queue_proxy::Readiness;
 use runtime::net::fds::Budget;
 use runtime::shutdown::Shutdown;
@@ -130,7 +131,7 @@ async fn with_hold_slot_the_app_does_not_see_a_disconnect() {
         std::future::ready(())
     })
     .await;
-    let sidecar = TestSidecar::with(app, 1, |config| config.hold_slot = true).await;
+    let sidecar = TestSidecar::with(app, 1, |config| config.hold_slot = HoldSlot::Always).await;
     let free_slots = async |wait_ms| {
         let header = http_proxy::message::headers::AWAIT_SLOT;
         let probe = format!(

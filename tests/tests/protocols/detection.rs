@@ -157,7 +157,7 @@ async fn an_app_that_is_replaced_may_change_its_version() {
 }
 
 #[tokio::test]
-async fn an_app_that_speaks_both_gets_only_streams_in_http2() {
+async fn an_app_that_speaks_both_gets_only_streams_and_bodies_in_http2() {
     let app = Upstream::Both.start(Duration::ZERO, |call| format!("{:?}", call.version)).await;
     let proxies = Proxies::start(app).await;
     for entry in proxies.entries() {
@@ -166,7 +166,7 @@ async fn an_app_that_speaks_both_gets_only_streams_in_http2() {
             ("application/grpc", true, "HTTP/2.0"),
             ("application/connect+proto", true, "HTTP/2.0"),
             ("text/plain", false, "HTTP/2.0"),
-            ("text/plain", true, "HTTP/1.1"),
+            ("text/plain", true, "HTTP/2.0"),
         ] {
             let mut request = h2c::request("POST", "/");
             request.headers_mut().insert("content-type", media_type.parse().unwrap());

@@ -9,6 +9,7 @@ use hyper::body::{Body, Frame, Incoming};
 use hyper::client::conn::http2::SendRequest;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
+use model::service::HoldSlot;
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use tests::support::*;
@@ -191,7 +192,7 @@ async fn a_refused_stream_is_retried() {
 #[tokio::test]
 async fn a_stream_that_its_client_resets_frees_its_place_waiting_or_running() {
     let inside = Counter::default();
-    let pod = TestSidecar::start(echo_app(inside.clone()).await, 1).await;
+    let pod = TestSidecar::with(echo_app(inside.clone()).await, 1, |config| config.hold_slot = HoldSlot::Never).await;
     let activator = TestActivator::start(1).await;
     let mut sender = client(activator.address).await;
     let waiting = tokio::spawn(sender.send_request(request("/hang", Empty::<Bytes>::new())));

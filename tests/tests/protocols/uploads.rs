@@ -119,6 +119,15 @@ async fn it_has_a_connection_to_itself_which_is_reused_and_then_closed() {
     }
     // On a slow host, an idle connection may also close between two uploads.
     assert!((1..60).contains(&(connections.received() - before)), "{}", connections.received() - before);
+    let before = connections.received();
+    for _ in 0..600 {
+        let mut whole = h2c::request("POST", "/");
+        whole.headers_mut().insert("content-length", 1.into());
+        let (response, mut body) = client.begin(whole, false).await.unwrap();
+        body.send_data("b".into(), true).unwrap();
+        h2c::read(response).await.unwrap();
+    }
+    assert!((1..60).contains(&(connections.received() - before)), "{}", connections.received() - before);
     let mut waiting = Vec::new();
     for _ in 0..12 {
         waiting.push(upload("/hang").await);

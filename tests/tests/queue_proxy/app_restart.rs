@@ -1,5 +1,6 @@
 //! Requests while the app is down or restarting.
 
+use model::service::HoldSlot;
 use queue_proxy::activity::Activity;
 use std::sync::Arc;
 use std::time::Duration;
@@ -84,7 +85,7 @@ async fn the_exit_of_the_app_ends_a_connection_attempt() {
         let activity = Arc::new(Activity::default());
         let sidecar = TestSidecar::with(closed_address(), 0, |config| {
             config.connect_retry = NEVER;
-            config.hold_slot = hold_slot;
+            config.hold_slot = if hold_slot { HoldSlot::Always } else { HoldSlot::Never };
             config.activity = Some(activity.clone());
             config.app_exited = Some(exited.clone());
         })

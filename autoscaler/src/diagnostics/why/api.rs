@@ -51,10 +51,12 @@ impl Fault {
     }
 }
 
-/// Like [`answer`], with what a pod of each revision waits for now.
-pub(crate) fn answer_with(
+/// Responds with the explanation, and with what the platform says about each revision now. Returns `None` if the path
+/// is not this endpoint's.
+pub(crate) fn answer(
     autoscaler: &Autoscaler,
     obstacles: &BTreeMap<String, String>,
+    advice: &BTreeMap<String, Vec<String>>,
     path: &str,
     query: Option<&str>,
     now: Moment,
@@ -80,6 +82,7 @@ pub(crate) fn answer_with(
     if at.is_none() {
         for explanation in &mut revisions {
             explanation.obstacle = obstacles.get(&explanation.why.revision).cloned();
+            explanation.advice = advice.get(&explanation.why.revision).cloned().unwrap_or_default();
         }
     }
     if parameters.get("format").is_some_and(|format| format == "text") {

@@ -83,6 +83,9 @@ pub struct Explanation {
     /// The ready pods whose load is unknown; empty for a past time.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) silent_pods: Vec<Arc<str>>,
+    /// What the platform advises the owner, as sentences.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) advice: Vec<String>,
 }
 
 impl From<Why> for Explanation {
@@ -101,6 +104,7 @@ impl From<Why> for Explanation {
             woken: None,
             has_only_open_requests: false,
             silent_pods: Vec::new(),
+            advice: Vec::new(),
         }
     }
 }

@@ -35,7 +35,8 @@ pub fn explain_local(explanations: &[Explanation], zone: &TimeZone) -> String {
     let mut blocks = Vec::new();
     for explanation in explanations {
         let block = Block { is_local: true, ..Block::new(explanation, zone) };
-        blocks.push(format!("{}\n\n{}", lead::sentence(explanation), block.render()));
+        let advice = String::from_iter(explanation.advice.iter().map(|advice| format!("Advice: {advice}.\n")));
+        blocks.push(format!("{}\n{advice}\n{}", lead::sentence(explanation), block.render()));
     }
     blocks.join("\n")
 }

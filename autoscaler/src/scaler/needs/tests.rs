@@ -290,7 +290,7 @@ fn awaited_services_start_one_after_another_and_stop_in_reverse() {
     assert!(rig.why("db", None).contains("needs 0 -> 1: needed by web"), "{}", rig.why("db", None));
 
     rig.service("web").load = 0.0;
-    assert_eq!(rig.awake_over(20), ["api db search web", "api db", "db", ""]);
+    assert_eq!(rig.awake_over(20), ["api db search web", "api db search", "db", ""]);
     let mut history = Vec::new();
     rig.autoscaler.write_histories(Extent::Whole, &mut Default::default(), &mut history).unwrap();
     let restarted = Autoscaler::new(Config::default());

@@ -45,6 +45,9 @@ pub struct ServiceSpec {
     pub stop_timeout: Duration,
     /// The signal that asks a local process to stop.
     pub stop_signal: StopSignal,
+    pub hold_slot: HoldSlot,
+    /// Whether the user has said when the service sleeps. See [`ServiceSpec::awake_after_accepted`].
+    pub has_idle_time: bool,
     /// The protocol that the app is declared to speak; `None` = detect it.
     pub protocol: Option<Protocol>,
     /// How long the last pod dozes before it is removed; zero = no dozing.
@@ -57,7 +60,25 @@ pub struct ServiceSpec {
     pub busy_cpu: f64,
 }
 
+/// Which requests keep their slot after their client has left, while the app sees no disconnect.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum HoldSlot {
+    Never,
+    Always,
+    /// Under a concurrency limit, those with a method that is not safe, except gRPC and Connect calls.
+    #[default]
+    Writes,
+}
+
+/// How long work that an app has accepted with 202 is taken to go on.
+const ACCEPTED_WORK: Duration = Duration::from_secs(600);
+
 impl ServiceSpec {
+    /// How long a response of 202 keeps the service awake. An idle time that the user wrote replaces the guess.
+    pub fn awake_after_accepted(&self) -> Option<Duration> {
+        (!self.has_idle_time).then_some(ACCEPTED_WORK)
+    }
+
     /// Returns a spec with placeholder values, which the rows of the settings table overwrite.
     pub(super) fn blank(name: &str) -> ServiceSpec {
         let zero = Duration::ZERO;
@@ -81,6 +102,8 @@ impl ServiceSpec {
             },
             wait_limit: None,
             stop_timeout: zero,
+            hold_slot: HoldSlot::default(),
+            has_idle_time: false,
             stop_signal: StopSignal::TERM,
             protocol: None,
             doze: zero,

@@ -154,8 +154,19 @@ fn only_a_service_that_was_adopted_earlier_appends_by_default() {
 #[test]
 fn hold_slot_reaches_the_sidecar_of_the_service_that_sets_it() {
     assert_eq!(variable(&pod(SAMPLE), "ZEROSCALE_HOLD_SLOT"), Value::Null);
-    let holding = SAMPLE.replace("containerConcurrency: 4", "containerConcurrency: 4\n  holdSlot: true");
-    assert_eq!(variable(&pod(&holding), "ZEROSCALE_HOLD_SLOT"), "true");
+    for value in ["true", "false"] {
+        let text = SAMPLE.replace("containerConcurrency: 4", &format!("containerConcurrency: 4\n  holdSlot: {value}"));
+        assert_eq!(variable(&pod(&text), "ZEROSCALE_HOLD_SLOT"), value);
+    }
+}
+
+#[test]
+fn a_response_of_202_keeps_a_service_awake_unless_it_has_an_idle_time() {
+    let awake = |scaling| {
+        let injected = manifests::inject(variant(&json!({}), &json!({"scaling": scaling})), &Injector::default());
+        variable(&pod(&injected.unwrap()), "ZEROSCALE_AWAKE_AFTER_202")
+    };
+    assert_eq!([awake(json!({})), awake(json!({"retention": "1m"}))], [json!("10m0s"), Value::Null]);
 }
 
 #[test]

@@ -148,7 +148,7 @@ impl Table {
         let http = Port { public_port: 80, listeners: hosts.listeners(), ..Port::default() };
         let certificates = hosts.certificates();
         let listeners = if certificates.is_empty() { Vec::new() } else { http.listeners.clone() };
-        let https = Port { public_port: 443, tls: true, certificates, listeners };
+        let https = Port { public_port: 443, ip: None, tls: true, certificates, listeners };
         let mut ports = BTreeMap::from([(INGRESS_HTTP_PORT, http), (INGRESS_HTTPS_PORT, https)]);
         for (name, gateway) in self.gateways() {
             let mut gateway_ports = BTreeMap::<u16, Port>::new();

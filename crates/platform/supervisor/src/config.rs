@@ -15,6 +15,7 @@ use std::ffi::OsString;
 use std::fmt::Debug;
 use std::io;
 use std::net::SocketAddr;
+use std::os::fd::OwnedFd;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -116,10 +117,8 @@ pub struct App {
     pub container_port: Option<u16>,
     /// Another revision of its service starts in its place, once its pods have drained. None start meanwhile.
     pub standby: bool,
-    /// Its settings ask for no scale, so the app may be unable to run twice. A pod is gone before its replacement starts.
-    pub stops_first: bool,
-    /// Whether clients stay at their pods, so that a second pod needs no warning.
-    pub is_sticky: bool,
+    /// The user has set no stop timeout, so a process that stops is killed only if something waits for its place.
+    pub may_stop_slowly: bool,
     /// Its service's names, for an HTTP probe's `Host`.
     pub hosts: Vec<HeaderValue>,
     pub startup: Option<Startup>,
@@ -158,6 +157,16 @@ impl Form {
             (Form::Labels | Form::Knative, _) => format!("zeroscale.dev/{setting}"),
         }
     }
+
+    /// The line, or the flag, that gives a setting this value.
+    pub fn line(self, setting: &str, value: &str) -> String {
+        let name = self.name(setting);
+        match self {
+            Form::Flags => format!("{name} {value}"),
+            Form::Keys => format!("{name}: {value}"),
+            Form::Labels | Form::Knative => format!("{name}: \"{value}\""),
+        }
+    }
 }
 
 impl App {
@@ -176,8 +185,7 @@ impl App {
             fixed_port: None,
             container_port: None,
             standby: false,
-            stops_first: false,
-            is_sticky: false,
+            may_stop_slowly: false,
             hosts: Vec::new(),
             startup: None,
             readiness: Check::Tcp,
@@ -190,18 +198,13 @@ impl App {
     }
 
     /// Whether its pods are containers, as far as its settings show.
-    pub(crate) fn is_in_container(&self) -> bool {
+    pub fn is_in_container(&self) -> bool {
         self.container.is_some() || is_run_command(&self.command)
-    }
-
-    /// Whether nothing in its settings says that its clients can cope with several pods.
-    pub(crate) fn may_lose_sessions(&self) -> bool {
-        self.stops_first && !self.is_sticky && !self.worker
     }
 
     /// Whether its settings say that no other revision of its service may run beside it.
     pub fn is_exclusive(&self) -> bool {
-        self.worker || self.stops_first || self.spec.bounds.max_scale == 1
+        self.worker || self.spec.bounds.max_scale == 1
     }
 }
 
@@ -294,12 +297,19 @@ pub struct ReaperCommand {
     /// Soft limit of file descriptors for pods: the one that `zeroscale` had
     /// before it raised its own. `None` = as inherited.
     pub soft_nofile: Option<u64>,
+    /// What the reaper keeps open until its last pod has ended, also after the end of `zeroscale`.
+    pub locks: Vec<Arc<OwnedFd>>,
 }
 
 impl ReaperCommand {
     /// Runs the current executable with `argument` as its only argument.
     pub fn own(argument: impl Into<OsString>) -> ReaperCommand {
-        ReaperCommand { program: PathBuf::from("/proc/self/exe"), args: vec![argument.into()], soft_nofile: None }
+        ReaperCommand {
+            program: PathBuf::from("/proc/self/exe"),
+            args: vec![argument.into()],
+            soft_nofile: None,
+            locks: Vec::new(),
+        }
     }
 }
 

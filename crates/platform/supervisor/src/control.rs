@@ -183,11 +183,6 @@ impl Control {
         requests
     }
 
-    /// Whether its app has listened on its container's port, which limits it to one pod.
-    pub fn is_pinned(&self, revision: &RevisionId) -> bool {
-        self.registry.lock().pinned.contains(revision)
-    }
-
     /// Whether two revisions of its service could not run together, as far as is known.
     pub fn is_exclusive(&self, revision: &RevisionId) -> bool {
         let registry = self.registry.lock();
@@ -234,7 +229,7 @@ impl Control {
     }
 
     /// Replaces a revision's pods. An old pod drains once a new one is ready, or first if the pod
-    /// limits or [`App::stops_first`] do not allow both.
+    /// limits do not allow both.
     ///
     /// # Errors
     /// Why a new pod did not start. The remaining old pods then stay.

@@ -6,6 +6,7 @@ use input::message::is_unprintable;
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 /// The longest command line in a message, in bytes.
 const COMMAND_LIMIT: usize = 120;
@@ -45,11 +46,11 @@ pub(super) fn exit(exit: Exit) -> String {
     }
 }
 
-/// What to say of an app that has not ended within its stop timeout.
-pub(super) fn kill(app: &App, command: &str) -> String {
+/// What to say of an app that had to be killed, this long `after` its stop signal.
+pub(super) fn kill(app: &App, command: &str, after: Duration) -> String {
     let signal = if app.is_in_container() { "its stop signal".to_owned() } else { app.spec.stop_signal.to_string() };
     let [timeout, other_signal] = ["stop-timeout", "stop-signal"].map(|setting| app.form.name(setting));
-    let limit = app.spec.stop_timeout;
+    let limit = if app.may_stop_slowly { Duration::from_secs(after.as_secs()) } else { app.spec.stop_timeout };
     format!(
         "`{command}` was killed, because it still ran {limit:?} after {signal}; raise {timeout}, or set {other_signal}"
     )

@@ -1,9 +1,11 @@
 //! Stops a pod: waits for its requests to finish, closes its sidecar, then sends the stop signal and
 //! SIGKILL.
 
+use crate::config::App;
 use crate::config::RunningSidecar;
 use crate::launch::Launched;
 use crate::pod::PodTask;
+use crate::workload::Patience;
 use model::service::{Holding, ServiceSpec};
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,6 +19,10 @@ const DISPATCH_TIME: Duration = Duration::from_millis(250);
 
 /// How long the sidecar of a process that has ended stays open at most.
 const HAND_BACK_TIME: Duration = Duration::from_secs(1);
+
+/// How long a process without a stop timeout may take after its stop signal, if something waits for it. systemd gives
+/// as much.
+const AWAITED_STOP: Duration = Duration::from_secs(90);
 
 /// The state that the reconciler wants for a pod. It only advances, in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -90,9 +96,29 @@ pub(super) async fn stop(pod: &mut PodTask, launched: &mut Launched, sidecar: Op
             },
         }
     }
-    pod.stop_process(launched).await;
+    let is_patient = pod.app.may_stop_slowly && !launched.is_hung.is_cancelled();
+    pod.stop_process(launched, is_patient.then(|| Box::pin(patience(pod)) as Patience<'_>)).await;
     // The app's last lines are logged before "pod stopped".
     launched.finish_output().await;
+}
+
+/// Ends when a process that has just got its stop signal must be killed. While nothing waits for its place, it may
+/// finish a job of any length.
+async fn patience(pod: &PodTask) {
+    let short = pod.app.spec.stop_timeout;
+    // Many servers close their port at the signal, and then never exit. Only one request has to wait that out.
+    let limit = if pod.note(|history| history.ignores_stop_signal) { short } else { stop_limit(&pod.app) };
+    let mut desired = pod.desired.clone();
+    let is_overdue = async { _ = desired.wait_for(|desired| desired.urgency() == Urgency::Overdue).await };
+    tokio::select! {
+        _ = async { tokio::join!(pod.is_awaited.cancelled(), tokio::time::sleep(limit)) } => {}
+        _ = async { tokio::join!(is_overdue, tokio::time::sleep(short)) } => {}
+    }
+}
+
+/// The longest time from a pod's stop signal to its kill, if something waits for it.
+pub fn stop_limit(app: &App) -> Duration {
+    if app.may_stop_slowly { AWAITED_STOP } else { app.spec.stop_timeout }
 }
 
 /// Waits until no proxy holds the pod, the drain times out or is overdue, or the platform shuts down.

@@ -1,6 +1,5 @@
 //! What has happened to a revision's processes, for `status`.
 
-use crate::config::App;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -24,25 +23,11 @@ pub struct History {
     pub(super) has_readiness_hint: bool,
     /// What its container waits for, as a sentence.
     pub(crate) obstacle: Option<String>,
-    /// Where other machines can reach its last pod, as a sentence.
-    pub exposure: Option<String>,
-    /// The warning for a service that has got a second pod without being set up to scale.
-    pub second_pod: Option<String>,
+    /// Its last stop has ended with a kill, so the next one is not waited for long.
+    pub(super) ignores_stop_signal: bool,
 }
 
 impl History {
-    /// Warns once if the owner may not expect several pods.
-    pub(super) fn scaled_out(&mut self, app: &App) {
-        const WARNING: &str = "load has started a second pod, which does not know the first one's sessions; if the app \
-            keeps state, set `max-scale: 1`, or `sticky` to keep each client at its pod";
-        if !app.may_lose_sessions() {
-            return;
-        }
-        if self.second_pod.replace(WARNING.to_owned()).is_none() {
-            tracing::warn!(revision = %app.revision, "{WARNING}");
-        }
-    }
-
     pub(super) fn crashed(&mut self, text: &str, now: Instant) {
         self.restarts = self.restarts.saturating_add(1);
         self.crashes = [Some(now), self.crashes[0]];

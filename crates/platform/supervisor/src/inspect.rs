@@ -44,11 +44,7 @@ impl Tree {
 
     /// Far cheaper than [`Tree::listeners`], which may walk the kernel's whole table.
     pub(super) fn has_tcp_socket(&self) -> bool {
-        self.descriptors().any(|descriptor| {
-            let mut name = [0_u8; 32];
-            let read = rustix::fs::getxattr(&descriptor, "system.sockprotoname", &mut name);
-            read.is_ok() && (name.starts_with(b"TCP") || name.starts_with(b"MPTCP"))
-        })
+        self.descriptors().any(|descriptor| is_tcp_socket(&descriptor))
     }
 
     /// The TCP addresses that the processes listen on.
@@ -69,6 +65,19 @@ impl Tree {
     fn descriptors(&self) -> impl Iterator<Item = PathBuf> {
         self.pids.iter().flat_map(|pid| entries(*pid, "fd"))
     }
+}
+
+fn is_tcp_socket(descriptor: &Path) -> bool {
+    let mut name = [0_u8; 32];
+    let read = rustix::fs::getxattr(descriptor, "system.sockprotoname", &mut name);
+    read.is_ok() && (name.starts_with(b"TCP") || name.starts_with(b"MPTCP"))
+}
+
+/// The numbers of a process's descriptors for TCP sockets.
+pub(super) fn tcp_sockets(pid: u32) -> impl Iterator<Item = i32> {
+    all_entries(pid, "fd")
+        .filter(|path| is_tcp_socket(path))
+        .filter_map(|path| path.file_name()?.to_str()?.parse().ok())
 }
 
 pub(super) fn has_socket(pid: u32, inode: u32) -> bool {

@@ -5,12 +5,13 @@ use crate::config::{App, WorkerProbe};
 use crate::container::Located;
 use crate::container::existing::Handle;
 use crate::container::run::Run;
+use crate::drain;
 use crate::exec::Exec;
 use crate::expand::{CommandLine, expand};
-use crate::exposure::Exposure;
 use crate::output::{LastLine, Pump, Stream};
 use crate::port::Port;
 use crate::reaper::{Launch, Spawn};
+use crate::stop_order::Member;
 use crate::workload::Workload;
 use crate::{Shared, describe};
 use model::service::PodName;
@@ -44,6 +45,8 @@ pub(super) struct Launched {
     pub(super) cgroup: Option<Result<PodCgroup, String>>,
     pub(super) container: Located,
     pub(super) exec: Arc<Exec>,
+    /// Cancelled when it is replaced because it stays unready.
+    pub(super) is_hung: CancellationToken,
     output: Readers,
     _fds: Taken,
 }
@@ -88,6 +91,7 @@ impl Launched {
             cgroup: None,
             container,
             exec,
+            is_hung: CancellationToken::new(),
             output,
             _fds,
         })
@@ -124,19 +128,22 @@ impl Launched {
             soft_nofile: shared.config.reaper.soft_nofile,
             keep_stdin_open: shared.config.keep_stdin_open,
             stop_signal: app.spec.stop_signal.number(),
+            stop_limit: drain::stop_limit(app),
+            member: Box::new(Member::of(app)),
         };
         let exec = Exec::like(&spawn, shared.reaper.clone(), line);
-        let run = Arc::new(Run::prepare(&mut spawn, &exec)?);
+        let run = Arc::new(Run::prepare(&mut spawn, &exec, app.spec.stop_timeout)?);
         let since = Instant::now();
         let process = shared.reaper.spawn(Launch { spawn, stdout, stderr }).await;
         // Lets the spawn request go out before the caller sets up the probe and sidecar.
         yield_now().await;
         let exec = Arc::new(exec);
         let container = Located::default();
-        let search = run.search(&process, number, exec.clone(), container.clone(), Exposure::new(shared, pod, app));
+        let search = run.search(&process, number, exec.clone(), container.clone());
         let process = Workload::Command { process, run, search };
         let deadline = since + app.start_timeout;
-        Ok(Launched { process, port, lease, since, deadline, command, cgroup, container, exec, output, _fds })
+        let is_hung = CancellationToken::new();
+        Ok(Launched { process, port, lease, since, deadline, command, cgroup, container, exec, is_hung, output, _fds })
     }
 
     /// Waits a little for the last output of a process that is gone.

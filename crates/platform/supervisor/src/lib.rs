@@ -37,6 +37,7 @@ pub mod reaper;
 mod reconcile;
 mod revision;
 pub mod setup;
+pub mod stop_order;
 mod worker;
 mod workload;
 

@@ -1,6 +1,7 @@
 //! Orders the starts and stops of revisions that need each other.
 
 use crate::revision::Revision;
+use crate::stop_order::{self, Member};
 use model::revision::RevisionId;
 use policy::scaling::needs::start;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,13 +28,10 @@ pub(super) fn mark(revisions: &mut Revisions) {
     }
 }
 
-/// The revisions that may stop now, during the shutdown. One that another awaits stops after it. Workers also stop
-/// after the servers, because they may be the databases that those save to.
+/// The revisions that may stop now, during the shutdown.
 pub(super) fn due_to_stop(revisions: &Revisions) -> BTreeSet<RevisionId> {
-    let running = || revisions.iter().filter(|(_, revision)| revision.len() > 0);
-    let needs = running().flat_map(|(_, revision)| revision.app.needs.iter());
-    let awaited: BTreeSet<_> = needs.filter(|need| need.is_awaited).map(|need| &need.revision).collect();
-    let has_servers = running().any(|(id, revision)| !revision.app.worker && !awaited.contains(id));
-    let due = revisions.iter().filter(|(id, revision)| !(awaited.contains(id) || revision.app.worker && has_servers));
-    due.map(|(id, _)| id.clone()).collect()
+    let (running, idle): (Vec<_>, Vec<_>) = revisions.iter().partition(|(_, revision)| revision.len() > 0);
+    let members = Vec::from_iter(running.iter().map(|(_, revision)| Member::of(&revision.app)));
+    let due = running.into_iter().zip(stop_order::due(&Vec::from_iter(&members))).filter(|(_, is_due)| *is_due);
+    due.map(|(entry, _)| entry).chain(idle).map(|(id, _)| id.clone()).collect()
 }

@@ -11,10 +11,12 @@ use crate::health::Watched;
 use crate::history::History;
 use crate::launch::Launched;
 use crate::owner::{ContainerPort, Owner};
+use crate::probe::Miss;
 use crate::probe::Probe;
 use crate::progress::{self, Progress};
 use crate::readiness::{Forwarder, Passed, until_passed};
 use crate::reaper::{End, Exit};
+use crate::workload::Patience;
 use crate::{Shared, await_container, describe, doze, exposure, health, worker};
 use model::doze::Doze;
 use model::revision::RevisionId;
@@ -87,6 +89,8 @@ pub(super) struct PodTask {
     pub(super) app: Arc<App>,
     pub(super) shared: Arc<Shared>,
     pub(super) desired: watch::Receiver<Desired>,
+    /// Cancelled once something waits for its place.
+    pub(super) is_awaited: CancellationToken,
     /// Whether it is ordered to doze.
     pub(super) doze: watch::Receiver<bool>,
     pub(super) reports: mpsc::Sender<Report>,
@@ -203,7 +207,7 @@ impl PodTask {
                 self.crashed(launched, end, was_ready).await;
             }
             RunEnd::PortTaken(text) => {
-                self.stop_process(&mut launched).await;
+                self.stop_process(&mut launched, None).await;
                 launched.finish_output().await;
                 let is_run = self.app.form == Form::Flags;
                 let advice = if is_run { "; if the command has it started, set --app-port" } else { "" };
@@ -213,7 +217,7 @@ impl PodTask {
                 self.report(PodEvent::Lost).await;
                 drop(sidecar);
                 self.failed(failure).await;
-                self.stop_process(&mut launched).await;
+                self.stop_process(&mut launched, None).await;
                 launched.finish_output().await;
             }
         }
@@ -278,6 +282,9 @@ impl PodTask {
             if let Some(owner) = &mut owner {
                 owner.check(passed.app).await.map_err(RunEnd::PortTaken)?;
             }
+            if let Some(pid) = pid {
+                exposure::confine(&self.name, pid, passed.app.port()).map_err(|problem| self.exposed(&problem))?;
+            }
             progress.lock().passed = true;
             Ok((since.elapsed(), passed, owner))
         };
@@ -318,7 +325,13 @@ impl PodTask {
             Some(pid) => Forwarder::Possible(pid),
             None => Forwarder::None,
         };
-        let missed = |miss| progress.lock().miss = Some(miss);
+        let missed = |miss| {
+            // An app may listen long before it is ready. An error is reported then.
+            if let Some(pid) = pid.filter(|_| miss != Miss::Refused) {
+                let _ = exposure::confine(&self.name, pid, app.port());
+            }
+            progress.lock().miss = Some(miss);
+        };
         let mut container_port = self.app.container_port.zip(pid).map(|(port, pid)| ContainerPort::new(port, pid));
         let mut readiness = Probe { app, check: &self.app.readiness, attempt: self.probing().attempt, exec };
         if let Some(Startup { check, attempt }) = &self.app.startup {
@@ -373,15 +386,17 @@ impl PodTask {
             .await;
         let mut desired = self.desired.clone();
         let unhealthy = launched.process.unhealthy_token();
+        let is_hung = launched.is_hung.clone();
         let watching = async {
             health::watch(self, watched).await;
             unhealthy.iter().for_each(CancellationToken::cancel);
+            is_hung.cancel();
             self.report(PodEvent::Replace).await;
             std::future::pending::<std::convert::Infallible>().await
         };
         let host = readiness.host().and_then(|host| host.to_str().ok()).map_or_else(|| app.to_string(), str::to_owned);
         let dozing = doze::follow(self, launched.cgroup.as_ref(), &launched.container, &host, sidecar.address);
-        let exposed = exposure::watch(self, launched.process.pid(), Some(app.port()));
+        let exposed = exposure::watch(self, launched.process.pid(), app.port(), launched.process.published());
         let pausing = await_container::follow_pauses(self, launched.process.pauses(), sidecar.address, start_took);
         tokio::select! {
             biased;
@@ -391,7 +406,7 @@ impl PodTask {
             never = watching => match never {},
             never = dozing => match never {},
             never = pausing => match never {},
-            never = exposed => match never {},
+            problem = exposed => self.exposed(&problem),
         }
     }
 
@@ -466,17 +481,26 @@ impl PodTask {
         self.report(PodEvent::Failed(failure)).await;
     }
 
-    /// Stops the process, and tells the user if it had to be killed.
-    pub(super) async fn stop_process(&self, launched: &mut Launched) {
-        if launched.process.stop(self.app.spec.stop_timeout).await {
-            let text = describe::kill(&self.app, &launched.command);
+    /// Stops the process, and tells the user if it had to be killed. That happens at the end of `patience`, or without
+    /// it after the stop timeout.
+    pub(super) async fn stop_process(&self, launched: &mut Launched, patience: Option<Patience<'_>>) {
+        let began = Instant::now();
+        let was_killed = launched.process.stop_or_wait(self.app.spec.stop_timeout, patience).await;
+        self.note(|history| history.ignores_stop_signal = was_killed && !self.app.worker);
+        if was_killed {
+            let text = describe::kill(&self.app, &launched.command, began.elapsed());
             warn!(pod = %self.name, "{text}");
             self.note(|history| history.last_exit = Some((Instant::now(), text)));
         }
     }
 
-    fn note(&self, change: impl FnOnce(&mut History)) {
-        change(self.shared.registry.lock().histories.entry(self.app.revision.clone()).or_default());
+    pub(super) fn note<T>(&self, change: impl FnOnce(&mut History) -> T) -> T {
+        change(self.shared.registry.lock().histories.entry(self.app.revision.clone()).or_default())
+    }
+
+    fn exposed(&self, problem: &str) -> RunEnd {
+        let command = describe::command_line(&self.app.command);
+        RunEnd::Failed(Failure::new(StartFailureKind::StartFailed, format!("`{command}` {problem}")))
     }
 
     fn sidecar_failure(&self, error: &io::Error) -> RunEnd {

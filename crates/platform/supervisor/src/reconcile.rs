@@ -199,6 +199,7 @@ impl Reconciler {
             Command::Hurry(id, urgency, reply) => {
                 if let Some(revision) = self.revisions.get(&id) {
                     revision.signal_terminating(Desired::Drain(self.version, urgency));
+                    revision.await_terminating();
                 }
                 self.replies.push(reply);
             }
@@ -217,9 +218,6 @@ impl Reconciler {
         let id = app.revision.clone();
         let app = Arc::new(app);
         let old = self.shared.registry.lock().apps.insert(id.clone(), app.clone());
-        if !app.may_lose_sessions() {
-            self.shared.registry.lock().histories.entry(id.clone()).and_modify(|history| history.second_pod = None);
-        }
         let begins_to_doze = !app.spec.doze.is_zero() && old.is_none_or(|old| old.spec.doze.is_zero());
         if let Some(obstacle) = begins_to_doze.then(|| doze::obstacle_for(&app)).flatten() {
             warn!(revision = %id, "doze: {obstacle}");
@@ -275,6 +273,9 @@ impl Reconciler {
         let desired = if self.stopping { Desired::StopNow } else { Desired::Drain(self.version, Urgency::None) };
         for revision in self.revisions.values() {
             revision.signal_terminating(desired);
+            if self.stopping || revision.paused {
+                revision.await_terminating();
+            }
             if revision.has_only_quiet_connections() {
                 revision.signal_terminating(Desired::Drain(self.version, Urgency::Blocking));
             }
@@ -325,6 +326,10 @@ impl Reconciler {
             let is_foreign = blocker.app.spec.service != revision.app.spec.service;
             let urgency = if is_foreign { urgency.max(Urgency::Blocking) } else { urgency };
             blocker.signal_terminating(Desired::Drain(self.version, urgency));
+            // The next job in a queue is no reason to cut the one that a worker is finishing.
+            if !(std::ptr::eq(blocker, revision) && revision.waits_only_for_jobs()) {
+                blocker.await_terminating();
+            }
         }
     }
 
@@ -364,11 +369,13 @@ impl Reconciler {
             return;
         };
         let name = self.names.next(&id.name);
+        let (desired, is_awaited) = revision.add(Arc::clone(&name), self.shared.config.sidecar_secret.as_ref(), now);
         let task = PodTask {
             name: Arc::clone(&name),
             app: Arc::clone(&revision.app),
             shared: Arc::clone(&self.shared),
-            desired: revision.add(Arc::clone(&name), self.shared.config.sidecar_secret.as_ref(), now),
+            desired,
+            is_awaited,
             doze: revision.doze.subscribe(),
             reports: self.report_sender.clone(),
             failures: 0,
@@ -377,9 +384,6 @@ impl Reconciler {
             hurry: CancellationToken::new(),
         };
         info!(pod = %name, "pod starting");
-        if revision.staying() > 1 {
-            self.shared.registry.lock().histories.entry(id.clone()).or_default().scaled_out(&revision.app);
-        }
         let handle = self.tasks.spawn(task.run());
         self.owners.insert(handle.id(), (id.clone(), name));
     }

@@ -11,6 +11,7 @@ use policy::scaling::needs::start::Progress;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
 
 /// The address of a pod whose sidecar is not known yet.
 pub(super) const NO_ADDRESS: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
@@ -59,6 +60,8 @@ pub(super) struct Revision {
 struct Entry {
     pod: Pod,
     desired: watch::Sender<Desired>,
+    /// Cancelled once something waits for its place.
+    is_awaited: CancellationToken,
     /// A restart is replacing it.
     stale: bool,
     /// When it last reported a failed start, unless it has been ready since.
@@ -181,12 +184,17 @@ impl Revision {
             && !self.is_blocked
             && !self.is_resting
             && !self.is_waiting
-            && !self.awaits_previous_pod()
             && (max_scale == 0 || self.len() < max_scale.max(self.wanted) as usize)
     }
 
-    fn awaits_previous_pod(&self) -> bool {
-        self.app.stops_first && self.staying() == 0 && self.leaving() > 0
+    /// Whether it is a worker whose next pod only its triggers or its minimum ask for.
+    pub(super) fn waits_only_for_jobs(&self) -> bool {
+        self.app.worker && !self.app.is_dependency && self.restarts.is_empty()
+    }
+
+    /// Tells the terminating pods that something waits for their places.
+    pub(super) fn await_terminating(&self) {
+        self.pods.iter().filter(|entry| entry.pod.is_leaving()).for_each(|entry| entry.is_awaited.cancel());
     }
 
     /// What keeps an ordered pod from starting. Call it after starting pods.
@@ -197,7 +205,7 @@ impl Revision {
             _ if self.is_blocked => Limit::Predecessor,
             _ if self.is_waiting => Limit::Needs,
             Some(port) => Limit::ContainerPort(port),
-            None if self.awaits_previous_pod() => Limit::PreviousPod,
+            None if self.staying() == 0 => Limit::PreviousPod,
             None => Limit::MaxScale,
         })
     }
@@ -242,13 +250,19 @@ impl Revision {
         changed
     }
 
-    /// Adds a starting pod, and returns the channel for its task.
-    pub(super) fn add(&mut self, name: PodName, secret: Option<&Secret>, now: Moment) -> watch::Receiver<Desired> {
+    /// Adds a starting pod, and returns the channel and the token for its task.
+    pub(super) fn add(
+        &mut self,
+        name: PodName,
+        secret: Option<&Secret>,
+        now: Moment,
+    ) -> (watch::Receiver<Desired>, CancellationToken) {
         let (desired, receiver) = watch::channel(Desired::Run);
         let secret = secret.and_then(|secret| secret.value().to_str().ok()).map(Arc::from);
         let pod = Pod { secret, ..Pod::new(name, NO_ADDRESS, PodState::Starting, now) };
-        self.pods.push(Entry { pod, desired, stale: false, failed_at: None });
-        receiver
+        let is_awaited = CancellationToken::new();
+        self.pods.push(Entry { pod, desired, is_awaited: is_awaited.clone(), stale: false, failed_at: None });
+        (receiver, is_awaited)
     }
 
     pub(super) fn remove(&mut self, name: &PodName) {
@@ -277,7 +291,7 @@ impl Revision {
         self.restarts.push(reply);
         self.is_resting = false;
         for entry in &mut self.pods {
-            entry.stale = entry.pod.takes_requests() && !self.app.stops_first;
+            entry.stale = entry.pod.takes_requests();
             if !entry.stale {
                 entry.enter(PodState::Terminating, now);
             }

@@ -11,7 +11,7 @@ use crate::pod::{Failure, PodEvent, PodTask, READY_MIN, RunEnd};
 use crate::probe::{Miss, Probe};
 use crate::readiness::EXEC_INTERVAL;
 use crate::revision::NO_ADDRESS;
-use crate::{await_container, describe, drain, exposure};
+use crate::{await_container, describe, drain};
 use model::service::StartFailureKind;
 use std::convert::Infallible;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -50,15 +50,9 @@ pub(super) async fn run(pod: &PodTask, launched: &mut Launched) -> (RunEnd, Opti
         let start_took = since.elapsed();
         on_ready();
         pod.ready(pid, container, None, NO_ADDRESS, start_took).await;
-        let watching = async {
-            match probe {
-                Some(probe) => watch(pod, probe, &exec, start_took).await,
-                None => await_container::follow_pauses(pod, pauses, NO_ADDRESS, start_took).await,
-            }
-        };
-        tokio::select! {
-            never = watching => match never {},
-            never = exposure::watch(pod, pid, probe.and_then(WorkerProbe::port)) => match never {},
+        match probe {
+            Some(probe) => match watch(pod, probe, &exec, start_took).await {},
+            None => match await_container::follow_pauses(pod, pauses, NO_ADDRESS, start_took).await {},
         }
     };
     let run_end = tokio::select! {

@@ -3,6 +3,8 @@
 use crate::container::existing::Handle;
 use crate::container::run::Run;
 use crate::reaper::{End, Process};
+use std::net::SocketAddr;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -12,6 +14,9 @@ use tokio_util::task::AbortOnDropHandle;
 
 /// How long a stop waits for the search for a container.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Ends when a process that is stopping must be killed.
+pub(super) type Patience<'a> = Pin<Box<dyn Future<Output = ()> + Send + 'a>>;
 
 /// Dropping it stops the app.
 pub(super) enum Workload {
@@ -51,6 +56,15 @@ impl Workload {
     /// Whether it is a command such as `docker run`.
     pub(super) fn is_run_command(&self) -> bool {
         matches!(self, Workload::Command { run, .. } if run.is_command())
+    }
+
+    /// Waits until a container of the command turns out to be published to other machines, and returns where.
+    pub(super) fn published(&self) -> impl Future<Output = SocketAddr> + use<> {
+        let run = if let Workload::Command { run, .. } = self { Some(run.clone()) } else { None };
+        async move {
+            let Some(run) = run else { return std::future::pending().await };
+            *run.published.wait().await
+        }
     }
 
     /// Returns a function to call when the pod becomes ready.
@@ -107,6 +121,11 @@ impl Workload {
     /// Waits until the app is gone. A command is killed after `grace`, and a container after its stop timeout.
     /// Returns whether it came to that.
     pub(super) async fn stop(&mut self, grace: Duration) -> bool {
+        self.stop_or_wait(grace, None).await
+    }
+
+    /// Like [`Workload::stop`], but `patience` replaces the grace of a command that runs no container.
+    pub(super) async fn stop_or_wait(&mut self, grace: Duration, patience: Option<Patience<'_>>) -> bool {
         match self {
             Workload::Command { process, run, search } => {
                 // A pod may stop so soon after its start that its container has not been found yet.
@@ -115,6 +134,9 @@ impl Workload {
                 }
                 search.abort();
                 let was_running = !process.has_ended();
+                if let Some(patience) = patience.filter(|_| !run.has_container()) {
+                    return process.stop_until(patience).await && was_running;
+                }
                 let began = Instant::now();
                 run.stop(process, grace).await;
                 was_running && !grace.is_zero() && began.elapsed() >= grace

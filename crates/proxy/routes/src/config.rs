@@ -7,6 +7,7 @@ use model::revision::RevisionId;
 use model::service::Protocol;
 use std::collections::BTreeMap;
 use std::fmt;
+use std::net::IpAddr;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -29,6 +30,8 @@ pub struct RouteConfig {
 pub struct Port {
     /// The port that clients connect to, for redirects and `X-Forwarded-Port`.
     pub public_port: u16,
+    /// The address to listen on, in place of that of the ingress.
+    pub ip: Option<IpAddr>,
     /// Whether connections start with a TLS handshake.
     pub tls: bool,
     /// The most specific host that covers the SNI name wins, then the first listed.

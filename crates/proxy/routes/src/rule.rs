@@ -90,8 +90,9 @@ pub enum Audience {
     Any,
     /// Every client, at an address that the owner has published.
     Public,
-    /// Clients on this machine. Other clients are routed as if the rule were not there.
-    ThisMachine,
+    /// Programs of the user who runs Zeroscale. Other clients are routed as if the rule were not there.
+    /// `admits_unknown_user`: so are local clients whose user cannot be found out, as from inside a container.
+    Owner { admits_unknown_user: bool },
     /// The other services on this machine. `skips_guards`: the service has guards at its other addresses.
     Siblings { skips_guards: bool },
 }

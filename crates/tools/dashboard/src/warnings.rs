@@ -23,7 +23,7 @@ pub(crate) fn of_requests(outcomes: Option<&Outcomes>) -> Vec<String> {
 }
 
 pub(crate) fn of_pods(lead: &Revision, outcomes: Option<&Outcomes>) -> Vec<String> {
-    let mut warnings = Vec::from_iter(lead.exposure.iter().chain(&lead.second_pod).cloned());
+    let mut warnings = Vec::new();
     if let Some(limit) = lead.max_scale() {
         warnings.push(format!("its load asks for {} pods, but max-scale is {}", limit.from, limit.to));
     }

@@ -30,12 +30,9 @@ pub struct Revision {
     /// What keeps one of its pods from being ready.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub obstacle: Option<String>,
-    /// Where other machines can reach a pod past the proxy.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub exposure: Option<String>,
-    /// The warning for a service that runs several pods without being set up to scale.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub second_pod: Option<String>,
+    /// What its owner may want to change, as sentences.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub advice: Vec<String>,
     /// How often a process has crashed or has failed to start.
     #[serde(default)]
     pub restarts: u32,
@@ -78,8 +75,7 @@ impl Revision {
             memory_bytes: None,
             not_measured: None,
             obstacle: None,
-            exposure: None,
-            second_pod: None,
+            advice: Vec::new(),
             restarts: 0,
             last_exit: None,
             awake_for_seconds: None,

@@ -166,8 +166,9 @@ spec:
                 type: string
               holdSlot:
                 description: |-
-                  Hides a client's disconnect from the app, and keeps its slot until the app has responded. It keeps
-                  containerConcurrency for apps that close the connection and go on working, such as Node and uvicorn.
+                  With true, the app is not told of a client's disconnect, and the request keeps its slot until the app has
+                  responded. Unset, that applies only to writes under a containerConcurrency; with false, to no request.
+                nullable: true
                 type: boolean
               needs:
                 description: Other ScaledServices that wake with this one, and keep a pod while it runs.

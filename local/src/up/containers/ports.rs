@@ -8,6 +8,7 @@ use crate::up::service::{self, Service};
 use crate::up::yaml::{self, Field};
 use model::settings::DOZE;
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 
 pub(super) const CONTAINER_PORT: &str = "container-port";
 /// The usual ports of SSH, mail, DNS, LDAP, TLS, databases, caches, brokers, file sharing, chat, streaming, remote
@@ -49,13 +50,29 @@ pub(super) fn http_port(container: &Container, own: &Own<'_>, is_dependency: boo
     }
 }
 
-/// The engine could not start a container that publishes a port of ours.
-pub(super) fn check(container: &Container, labels: &Field<'_>, service: &Service, defaults: &Defaults) {
-    let listen = defaults.listen;
-    let ours = [Some(listen.port()), service.port.as_ref().map(|(port, _)| *port)];
+/// Refuses a container that publishes a port of ours, which the engine could not start, and one that other machines
+/// reach past its guards. `served` is its port that gets the requests.
+pub(super) fn check(
+    container: &Container,
+    labels: &Field<'_>,
+    service: &Service,
+    served: Option<u16>,
+    defaults: &Defaults,
+) {
+    let is_published = container.published.iter().any(|it| Some(it.port) == served && !it.is_on_loopback());
+    let is_reached = is_published || container.is_on_host_network || scope::routing_proxy(container).is_some();
+    if is_reached && service.guards.as_ref().is_some_and(|guards| guards.controls_access()) {
+        let advice = "publish its port only on 127.0.0.1, and route to it only through zeroscale";
+        labels.error(format_args!(
+            "other machines reach it past its guards, because {}; {advice}",
+            bypasses(container).join(", and ")
+        ));
+    }
+    let ours = [Some(defaults.listen), service.port.as_ref().map(|(port, _)| (service.port_ip, *port).into())];
     for published in &container.published {
-        let shares_address = listen.ip().is_unspecified() || published.host_ip.is_none_or(|ip| ip == listen.ip());
-        if let Some(port) = published.host_port.filter(|port| shares_address && ours.contains(&Some(*port))) {
+        let shares_address = |ip: IpAddr| ip.is_unspecified() || published.host_ip.is_none_or(|other| other == ip);
+        let is_ours = |port: &u16| ours.iter().flatten().any(|own| own.port() == *port && shares_address(own.ip()));
+        if let Some(port) = published.host_port.filter(is_ours) {
             let problem = format!("the container publishes port {port}, where zeroscale listens");
             labels.error(format_args!("{problem}; replace its `ports` with `expose`"));
         }
@@ -74,6 +91,5 @@ pub(super) fn bypasses(container: &Container) -> Vec<String> {
         ways.push("it is on the host's network".to_owned());
     }
     ways.extend(scope::routing_proxy(container).map(|proxy| format!("it has a route of its own for {proxy}")));
-    let effect = "a connection there passes no guard, and neither wakes the container nor keeps it awake";
-    ways.into_iter().map(|way| format!("{way}, which bypasses zeroscale: {effect}")).collect()
+    ways
 }

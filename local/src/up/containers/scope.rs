@@ -1,13 +1,11 @@
 //! Decides which containers get no pod, because no request through us would wake them or because others reach them.
 
-use super::ports::NOT_HTTP;
+use crate::compose::container::Phase;
 use crate::compose::container::{Container, Declared, Restart};
 use std::fmt;
 
 /// Ports of SSH, databases and caches. Apps publish them on the side, or for a developer's tools.
 const SIDE_PORTS: [u16; 9] = [22, 1433, 2222, 3306, 5432, 6379, 9042, 11211, 27017];
-/// UDP ports by which a media server only announces itself.
-const DISCOVERY_PORTS: [u16; 3] = [1900, 5353, 7359];
 const HTTPS: u16 = 443;
 /// The starts of the names of images that route to other containers by themselves.
 const PROXY_IMAGES: [&str; 4] = ["traefik", "caddy-docker-proxy", "nginx-proxy", "swag"];
@@ -19,9 +17,8 @@ pub(super) enum Reason {
     OptedOut,
     Unlabelled,
     Orphan,
-    FrontProxy,
-    /// It publishes this port.
-    OtherProtocol(u16),
+    /// It publishes this port to other machines.
+    Published(u16),
     /// This proxy routes to it.
     BehindProxy(&'static str),
     Replicas,
@@ -29,14 +26,15 @@ pub(super) enum Reason {
     Unneeded,
 }
 
-/// What the labels and the flags say of one container.
+/// What the labels say of one container.
 #[derive(Clone, Copy)]
 pub(super) struct Wishes {
     /// The label `enable`.
     pub(super) is_enabled: Option<bool>,
     /// It has a label of ours.
     pub(super) is_labelled: bool,
-    pub(super) labelled_only: bool,
+    /// A labelled container or a service of the files needs it, also through others.
+    pub(super) is_needed: bool,
 }
 
 /// Why a container is left alone even if an app depends on it. `replicas` counts its service's containers.
@@ -45,11 +43,10 @@ pub(super) fn exclusion(container: &Container, wishes: Wishes, replicas: usize) 
         _ if container.is_zeroscale => Some(Reason::Zeroscale),
         Wishes { is_enabled: Some(false), .. } => Some(Reason::OptedOut),
         Wishes { is_labelled: true, .. } => None,
-        Wishes { labelled_only: true, .. } => Some(Reason::Unlabelled),
+        Wishes { is_needed: false, .. } => Some(Reason::Unlabelled),
         _ if container.declared == Declared::Orphan => Some(Reason::Orphan),
-        _ if is_front_proxy(container) => Some(Reason::FrontProxy),
         _ if replicas > 1 => Some(Reason::Replicas),
-        _ => other_protocol(container).map(Reason::OtherProtocol).or(routing_proxy(container).map(Reason::BehindProxy)),
+        _ => public_port(container).map(Reason::Published).or(routing_proxy(container).map(Reason::BehindProxy)),
     }
 }
 
@@ -60,13 +57,11 @@ pub(super) fn is_front_proxy(container: &Container) -> bool {
     ends_tls || PROXY_IMAGES.iter().any(|start| image.starts_with(start))
 }
 
-/// A port that other machines use for something other than HTTP.
-fn other_protocol(container: &Container) -> Option<u16> {
+/// A port at which other machines reach it without us.
+fn public_port(container: &Container) -> Option<u16> {
     let tcp =
         container.published.iter().filter(|published| !published.is_on_loopback()).map(|published| published.port);
-    let tcp = tcp.filter(|port| NOT_HTTP.contains(port) && !SIDE_PORTS.contains(port));
-    let udp = container.published_udp.iter().copied().filter(|port| !DISCOVERY_PORTS.contains(port));
-    tcp.chain(udp).next()
+    tcp.filter(|port| !SIDE_PORTS.contains(port)).chain(container.published_udp.iter().copied()).next()
 }
 
 /// The proxy that finds the container by its labels, and connects to it directly.
@@ -86,14 +81,14 @@ pub(super) fn routing_proxy(container: &Container) -> Option<&'static str> {
 impl Reason {
     /// Whether a plain `docker compose up` would start the container, and its owner lets us do that.
     pub(super) fn may_start(self, container: &Container, is_labelled: bool) -> bool {
-        let is_ours_to_start = !matches!(self, Reason::Zeroscale | Reason::OptedOut | Reason::Unlabelled);
+        let is_ours_to_start = !matches!(self, Reason::Zeroscale | Reason::OptedOut);
         let would_run = match container.declared {
             Declared::Always => true,
             Declared::InProfile | Declared::Orphan => false,
             // A tool under a profile has no restart policy.
             Declared::Unknown => container.restart != Restart::Never || is_labelled,
         };
-        is_ours_to_start && would_run
+        is_ours_to_start && would_run && container.steps.before_start(Phase::Created).is_none()
     }
 }
 
@@ -102,10 +97,9 @@ impl fmt::Display for Reason {
         match self {
             Reason::Zeroscale => f.write_str("it runs zeroscale"),
             Reason::OptedOut => f.write_str("its label zeroscale.dev/enable is false"),
-            Reason::Unlabelled => f.write_str("it has no label of zeroscale (--labelled-only)"),
+            Reason::Unlabelled => f.write_str("it has no label of zeroscale, such as `zeroscale.dev/enable: true`"),
             Reason::Orphan => f.write_str("its Compose file no longer has it"),
-            Reason::FrontProxy => f.write_str("it seems to be a front proxy, or serves TLS itself"),
-            Reason::OtherProtocol(port) => write!(f, "it publishes port {port}, where no connection would wake it"),
+            Reason::Published(port) => write!(f, "it publishes port {port}, where no connection would wake it"),
             Reason::BehindProxy(proxy) => write!(f, "{proxy} connects to it directly"),
             Reason::Replicas => f.write_str("it has several replicas"),
             Reason::Unneeded => f.write_str("it gets no requests, and no app needs it"),

@@ -1,6 +1,6 @@
 use crate::cli::{Cli, Command};
 use crate::compose::Described;
-use crate::compose::container::{Condition, Container, Declared, Published, Restart};
+use crate::compose::container::{Condition, Container, Declared, Published, Restart, Steps};
 use crate::up::manifest::{self, Manifest};
 use clap::Parser;
 use std::sync::Arc;
@@ -43,11 +43,12 @@ fn read(flags: &str, containers: Vec<Container>) -> Result<Manifest, String> {
 #[test]
 fn a_container_is_served_only_if_a_label_asks_for_it_or_it_was_open_to_the_same_clients() {
     for (words, is_needed, flags, served) in [
-        (":3000:80", false, "", Some(80)),
-        (":3000:80", true, "--listen :8080", Some(80)),
-        (":3000:3000 :2222:22", false, "", Some(3000)),
-        ("127.0.0.1:3000:80", false, "", Some(80)),
-        ("127.0.0.1:3000:80", false, "--listen :8080", None),
+        (":3000:80", false, "", None),
+        (":3000:80 enable=true", false, "", Some(80)),
+        (":3000:80 enable=true", true, "--listen :8080", Some(80)),
+        (":3000:3000 :2222:22 enable=true", false, "", Some(3000)),
+        ("127.0.0.1:3000:80 enable=true", false, "", Some(80)),
+        ("127.0.0.1:3000:80 enable=true", false, "--listen :8080", None),
         ("127.0.0.1:3000:80 hosts=a.example", false, "--listen :8080", Some(80)),
         ("80", false, "", None),
         ("80 stop-timeout=1m", false, "", None),
@@ -55,7 +56,7 @@ fn a_container_is_served_only_if_a_label_asks_for_it_or_it_was_open_to_the_same_
         ("80 sleep-after=1m", true, "", None),
         ("80 worker=false", true, "", Some(80)),
         (":5432:5432", false, "", None),
-        (":9000:9000 :9001:9001", true, "", None),
+        (":9000:9000 :9001:9001 enable=true", true, "", None),
         (":3000:80 worker=true", false, "", None),
         ("80 81 container-port=82", true, "", Some(82)),
     ] {
@@ -78,7 +79,7 @@ fn errors_name_the_container_and_the_label() {
             "shop/web: labels[zeroscale.dev/sleep-afer]: unknown field; did you mean zeroscale.dev/sleep-after?",
         ),
         ("sleep-after=1m", "labels[zeroscale.dev/container-port]: is missing, and the container exposes no HTTP port"),
-        (":81:81 :82:82", "say which of the ports 81, 82 serves HTTP"),
+        (":81:81 :82:82 enable=true", "say which of the ports 81, 82 serves HTTP"),
         ("container-port=http", "labels[zeroscale.dev/container-port]: \"http\" is not a port number"),
         (":80:80 max-scale=2", "labels[zeroscale.dev/max-scale]: must be 1, because a service has one container"),
         (
@@ -86,7 +87,8 @@ fn errors_name_the_container_and_the_label() {
             "labels[autoscaling.knative.dev/min-scale]: 2 is above max-scale 1",
         ),
         (":80:80 needs=db", "there is no service \"db\""),
-        (":8080:80", "the container publishes port 8080, where zeroscale listens"),
+        (":8080:80 enable=true", "the container publishes port 8080, where zeroscale listens"),
+        (":80:80 guards={\"allow\":[\"::1\"]}", "other machines reach it past its guards"),
         ("worker=true guards={allow:[]}", "labels[zeroscale.dev/guards]: a worker serves no requests"),
     ] {
         let errors = read("", vec![container("web", words)]).err().unwrap_or_default();
@@ -105,7 +107,11 @@ fn errors_name_the_container_and_the_label() {
 fn dependencies_become_needs_under_names_that_fit_a_host() {
     let web = depending(container("Web_UI", "container-port=80 needs=2nd.queue"), "job", Condition::Completed);
     let all = || {
-        vec![depending(web.clone(), "gone", Condition::Started), container("job", ":81:80"), container("2nd.queue", "")]
+        vec![
+            depending(web.clone(), "gone", Condition::Started),
+            container("job", "127.0.0.1:81:80"),
+            container("2nd.queue", ""),
+        ]
     };
     for (flags, [web, job, queue]) in
         [("", ["web-ui", "job", "app-2nd-queue"]), ("--compose other", ["shop-web-ui", "shop-job", "shop-2nd-queue"])]
@@ -119,10 +125,10 @@ fn dependencies_become_needs_under_names_that_fit_a_host() {
 }
 
 /// What becomes of the container `it` beside an app: `pod`, or what `check` says.
-fn fate(flags: &str, it: Vec<Container>, is_needed: bool) -> String {
+fn fate(it: Vec<Container>, is_needed: bool) -> String {
     let web = container("web", "container-port=80");
     let web = if is_needed { depending(web, "it", Condition::Started) } else { web };
-    let manifest = read(flags, [vec![web], it].concat()).unwrap();
+    let manifest = read("", [vec![web], it].concat()).unwrap();
     assert_ne!(manifest.services.contains_key("it"), manifest.left_alone.contains_key("it"));
     assert_eq!(manifest.services["web"].needs.len(), usize::from(is_needed && manifest.services.contains_key("it")));
     manifest.left_alone.get("it").map_or("pod".to_owned(), |left| left.summary.clone())
@@ -135,33 +141,29 @@ fn only_what_a_request_or_a_trigger_can_wake_gets_a_pod() {
         container.labels.insert(key.to_owned(), value.to_owned());
         container
     };
-    for (container, is_needed, flags, expected) in [
-        (it(""), false, "", "no app needs it"),
-        (it("worker=true"), false, "", "no app needs it"),
-        (it("min-scale=1"), false, "", "pod"),
-        (it(":5432:5432"), true, "", "pod"),
-        (it(":5432:5432"), false, "", "no app needs it"),
-        (it(":8000:80 :8443:443"), false, "", "front proxy"),
-        (it(":8000:80 :8443:443 container-port=80"), false, "", "pod"),
-        (Container { image: "docker.io/library/traefik:v3".into(), ..it(":80:80") }, true, "", "front proxy"),
-        (it(":8000:80 :25:25"), true, "", "port 25,"),
-        (it("127.0.0.1:2525:25"), true, "", "pod"),
-        (it(":25565:25565"), false, "", "port 25565,"),
-        (Container { published_udp: [51820].into(), ..it(":51821:51821") }, false, "", "port 51820,"),
-        (Container { published_udp: [7359].into(), ..it(":8096:8096") }, false, "", "pod"),
-        (with_label(it(":8000:80"), "traefik.http.routers.a.rule", "Host(`a`)"), false, "", "Traefik connects"),
-        (with_label(it(":8000:80"), "traefik.enable", "false"), false, "", "pod"),
-        (with_label(it(""), "caddy_0", "a.example"), true, "", "Caddy connects"),
-        (it(":8000:80 enable=false"), true, "", "enable is false"),
-        (it(":8000:80"), true, "--labelled-only", "--labelled-only"),
-        (it("enable=true"), true, "--labelled-only", "pod"),
-        (Container { declared: Declared::Orphan, ..it(":8000:80") }, false, "", "no longer has it"),
-        (Container { is_zeroscale: true, ..it(":8080:8080") }, true, "", "runs zeroscale"),
+    for (container, is_needed, expected) in [
+        (it(""), false, "no label"),
+        (it(":8000:80"), false, "no label"),
+        (it("worker=true"), false, "no app needs it"),
+        (it("min-scale=1"), false, "pod"),
+        (it(":8000:80 :8443:443 container-port=80"), false, "pod"),
+        (it(":5432:5432"), true, "pod"),
+        (it(":8000:80"), true, "port 80,"),
+        (it(":25:25"), true, "port 25,"),
+        (it("127.0.0.1:2525:25"), true, "pod"),
+        (Container { published_udp: [51820].into(), ..it("") }, true, "port 51820,"),
+        (with_label(it(""), "traefik.http.routers.a.rule", "Host(`a`)"), true, "Traefik connects"),
+        (with_label(it(""), "traefik.enable", "false"), true, "pod"),
+        (with_label(it(""), "caddy_0", "a.example"), true, "Caddy connects"),
+        (it("enable=false"), true, "enable is false"),
+        (it(":8000:80 enable=true"), true, "pod"),
+        (Container { declared: Declared::Orphan, ..it("") }, true, "no longer has it"),
+        (Container { is_zeroscale: true, ..it(":8080:8080") }, true, "runs zeroscale"),
     ] {
-        let fate = fate(flags, vec![container.clone()], is_needed);
+        let fate = fate(vec![container.clone()], is_needed);
         assert!(fate.contains(expected), "{container:?}: {fate}");
     }
-    assert!(fate("", vec![it(""), Container { number: "2".into(), ..it("") }], true).contains("several replicas"));
+    assert!(fate(vec![it(""), Container { number: "2".into(), ..it("") }], true).contains("several replicas"));
 }
 
 #[test]
@@ -175,8 +177,23 @@ fn a_container_without_a_pod_is_started_only_if_compose_would_run_it() {
         (Declared::Unknown, Restart::Never, "worker=true", true),
         (Declared::Unknown, Restart::Always, "", true),
     ] {
-        let fate = fate("", vec![Container { declared, restart, ..container("it", words) }], false);
+        let fate = fate(vec![Container { declared, restart, ..container("it", words) }], false);
         assert_eq!(fate.contains("starts it once"), starts, "{declared:?} {restart:?} {words}: {fate}");
+    }
+}
+
+#[test]
+fn check_names_each_step_of_compose_and_no_container_is_first_started_without_one() {
+    let copying = Steps { copies: ["configs"].into(), ..Steps::default() };
+    let hooked = Steps { hooks: ["post_start"].into(), ..Steps::default() };
+    for (steps, note) in
+        [(copying, "only Compose copies its `configs`"), (hooked, "only Compose runs its `post_start`")]
+    {
+        let with_steps =
+            |words| Container { steps: steps.clone(), declared: Declared::Always, ..container("it", words) };
+        let notes = read("", vec![with_steps("container-port=80")]).unwrap().notes;
+        assert!(notes.iter().any(|text| text.contains(note)), "{notes:?}");
+        assert!(fate(vec![with_steps("")], false).contains("its start needs Compose"));
     }
 }
 

@@ -9,7 +9,7 @@ const NO_SANDBOX: &str = "the app is an ordinary process of the user who runs ze
 const NO_IDENTITY: &str = "the app has only the credentials of the user who runs zeroscale";
 const NO_DNS: &str = "the app resolves names as this machine does";
 const NO_ISOLATION: &str =
-    "every client on this machine can reach the service, and others only by its hosts and its port";
+    "your own programs on this machine can reach the service, and others only by its hosts and its port";
 
 /// Labels and annotations, by the start of their key. The first match applies, and an empty effect hides the key.
 const METADATA: [(&str, &str); 19] = [

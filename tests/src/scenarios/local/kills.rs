@@ -60,7 +60,7 @@ pub async fn zeroscale() -> anyhow::Result<Report> {
     let mut report = Report::default();
     // A daemon, and nothing that hears TERM: only KILL gets rid of these.
     let app = TestApp::deaf("--work 20 --daemon")?;
-    let flags = "--window 6s --stop-timeout 1h --container-concurrency 1 --max-scale 3";
+    let flags = "--window 6s --stop-timeout 200ms --container-concurrency 1 --max-scale 3";
     let instance = Instance::start(flags, &app.command).await?;
     let load = Load::on(instance.address, 12);
     let daemons = || app.journal().of("daemon").count();
@@ -137,7 +137,7 @@ async fn long_request(kind: &str, time: Duration) -> anyhow::Result<Report> {
     let mut report = Report::default();
     let command = ["python3", "-c", UNTIL_GO].map(OsString::from);
     // One request in a minute is no load by this metric: the pod is not wanted.
-    let instance = Instance::start("--window 6s --metric rps --target 1", &command).await?;
+    let instance = Instance::start("--window 6s --metric rps --target 1 --max-scale 10", &command).await?;
     let ask = Request::get(kind).path(format!("/{kind}"));
     let address = instance.address;
     let request = tokio::spawn(async move { ask.send_without_timeout("app.localhost", address).await });

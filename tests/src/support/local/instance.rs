@@ -59,7 +59,8 @@ impl Instance {
     /// # Errors
     /// When it does not respond, with its log.
     pub async fn worker(flags: &str, command: &[OsString], variables: &[(&str, &str)]) -> anyhow::Result<Instance> {
-        let mut run = zeroscale(["run", "--worker"])?;
+        // Port 0 makes it a throwaway instance, so that tests can run the same command side by side.
+        let mut run = zeroscale(["run", "--worker", "--listen=0"])?;
         let instance = Instance::spawn(
             run.args(flags.split_ascii_whitespace()).arg("--").args(command).envs(variables.iter().copied()),
         )?;

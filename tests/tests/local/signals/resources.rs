@@ -44,7 +44,9 @@ async fn cpu_follows_a_step_up_and_down_from_zero_and_back() {
     let mut command = python(BURN);
     command.splice(0..0, ["sh", "-c", "\"$@\"; exit", "sh"].map(Into::into));
     let instance =
-        Instance::start("--name app --metric cpu --target 50 --cpu-request 100m --window 6s", &command).await.unwrap();
+        Instance::start("--name app --metric cpu --target 50 --cpu-request 100m --window 6s --max-scale 10", &command)
+            .await
+            .unwrap();
     until_pods(&instance, 0).await;
     // The target is 50 millicores per pod, and the steps need about 22, 130 and 22.
     under_load(&instance, 4, until_pods(&instance, 1)).await;
@@ -66,7 +68,7 @@ def hold(path):
         held[:] = [b'x' * (int(path[1:]) << 20)]
     return 200, 'done'
 serve(listen(), hold)";
-    let instance = run("--name app --metric memory --target 80Mi --window 6s", hold).await;
+    let instance = run("--name app --metric memory --target 80Mi --window 6s --max-scale 10", hold).await;
     body(&instance, "/100").await;
     under_load(&instance, 2, until_pods(&instance, 2)).await;
     instance.until_zero().await.unwrap();

@@ -29,8 +29,9 @@ pub(super) fn triggers_file(text: &str) -> (tempfile::NamedTempFile, String) {
 
 pub(super) async fn worker(triggers: &str, variables: &[(&str, &str)]) -> Instance {
     let (_file, flag) = triggers_file(triggers);
+    let scale = if triggers.contains("maxReplicaCount") { "" } else { " --max-scale 10" };
     let command = ["sleep", "1000"].map(OsString::from);
-    Instance::worker(&format!("--name app --log-level debug {flag}"), &command, variables).await.unwrap()
+    Instance::worker(&format!("--name app --log-level debug {flag}{scale}"), &command, variables).await.unwrap()
 }
 
 /// Another `zeroscale` command that finds `instance`.

@@ -69,7 +69,10 @@ apps:
 fn check_names_the_line_and_the_key_of_each_mistake() {
     for (lines, expected) in [
         ("command: [sleep, $PORT]", ":3: apps.web.command: no shell expands $PORT here; write $(PORT)"),
-        ("command: sleep 1\nenvironment: {A: '${API_URL}'}", ":4: apps.web.environment: A: no shell expands $API_URL"),
+        (
+            "command: sleep 1\nenvironment: {A: '${ZEROSCALE_URL_API}'}",
+            ":4: apps.web.environment: A: no shell expands $ZEROSCALE_URL_API",
+        ),
         ("command: no-such-program --port $PORT", "apps.web.command: `no-such-program` is not in PATH"),
         ("command: no-such-program 'quoted'", "`no-such-program` is not in PATH"),
         ("command: [sleep 1]", "each argument must be an item of its own"),
@@ -128,30 +131,16 @@ fn every_trigger_in_the_manual_is_valid() {
 }
 
 #[test]
-fn check_names_each_url_that_hides_an_apps_own_and_quotes_no_value() {
-    let file = File::with("apps:\n  app: {command: 'true'}\n  back-end: {command: 'true', directory: back}\n");
-    let folder = file.folder.path();
-    std::fs::create_dir(folder.join("back")).unwrap();
-    for (name, line, is_named) in [
-        (".env", "APP_URL=hush", true),
-        (".env.local", "export BACK_END_URL = \"hush\"", true),
-        (".env.production", "\u{feff}APP_URL: hush\r", true),
-        ("back/.env", "A=\"unclosed\nAPP_URL=hush", true),
-        (".env", "# APP_URL=hush\nDATABASE_URL=hush", false),
-        (".env.example", "APP_URL=hush", false),
+fn check_names_a_reference_to_a_services_url_without_the_prefix() {
+    for (keys, is_named) in [
+        ("command: echo $BACK_END_URL", true),
+        ("command: [echo, $(BACK_END_URL)]", true),
+        ("command: 'true', environment: {API: $(BACK_END_URL)/v1}", true),
+        ("command: echo $ZEROSCALE_URL_BACK_END $DATABASE_URL", false),
+        ("command: echo $BACK_END_URL, environment: {BACK_END_URL: $(ZEROSCALE_URL_BACK_END)}", false),
     ] {
-        std::fs::write(folder.join(name), line).unwrap();
-        let (code, text) = check(&file);
-        assert_eq!(
-            (code, text.contains("_URL in its .env"), text.contains("hush")),
-            (Some(0), is_named, false),
-            "{text}"
-        );
-        std::fs::remove_file(folder.join(name)).unwrap();
+        let (code, text) = check(&File::with(format!("apps:\n  app: {{{keys}}}\n  back-end: {{command: 'true'}}\n")));
+        let advice = "nothing sets BACK_END_URL; write ZEROSCALE_URL_BACK_END";
+        assert_eq!((code, text.contains(advice)), (Some(is_named.into()), is_named), "{text}");
     }
-
-    // A service's own variables win.
-    std::fs::write(folder.join(".env"), "APP_URL=hush").unwrap();
-    file.save("apps:\n  app: {command: 'true', environment-file: .env}\n");
-    assert!(!check(&file).1.contains("APP_URL"));
 }

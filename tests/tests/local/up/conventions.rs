@@ -22,6 +22,7 @@ async fn the_metrics_port_serves_the_metrics_and_nothing_else() {
         assert!(get(address, path, "").await.starts_with("HTTP/1.1 404"), "{path}");
     }
 
+    let file = File::with(std::fs::read(&file.path).unwrap());
     let Err(refused) = Instance::up(&flags, &file.path).await else { panic!("the port is taken") };
     assert!(refused.to_string().contains("--metrics-listen: cannot listen"), "{refused}");
 }

@@ -124,7 +124,7 @@ spec:";
 ";
     let [_, notes] = check_with_notes(CLEAN.replace("\nspec:", &format!("\n{metadata}")) + fields).unwrap();
     let expected = [
-        ":5: metadata.labels[networking.knative.dev/visibility]: is ignored; every client",
+        ":5: metadata.labels[networking.knative.dev/visibility]: is ignored; your own programs",
         ":6: metadata.annotations[run.googleapis.com/minScale]: is ignored; set autoscaling",
         "startupProbe.httpGet.port: only the container's own port",
         "spec.serviceAccountName: is ignored",

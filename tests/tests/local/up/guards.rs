@@ -5,7 +5,7 @@ use crate::support::{free_port, python};
 
 #[tokio::test]
 async fn guards_cover_a_services_public_ports_but_not_its_siblings() {
-    let calling = "import urllib.request as web\nserve(listen(), lambda _: (200, web.urlopen(os.environ['BACK_URL']).read().decode()))";
+    let calling = "import urllib.request as web\nserve(listen(), lambda _: (200, web.urlopen(os.environ['ZEROSCALE_URL_BACK']).read().decode()))";
     let (port, mut back) = (free_port(), service("back", &python("serve(listen(), lambda _: (200, 'back'))")));
     back["metadata"]["annotations"] =
         json!({"zeroscale.dev/port": port, "zeroscale.dev/guards": "basicAuth: {file: users}"});

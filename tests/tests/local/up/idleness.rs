@@ -46,12 +46,61 @@ async fn a_change_of_scaling_takes_effect_without_a_restart() {
 
 #[tokio::test]
 async fn cpu_use_keeps_a_pod_until_it_ends() {
-    let (_file, instance) = beside_a_clock("busy-cpu=2%").await;
+    let (_file, instance) = beside_a_clock("").await;
     assert!(post(instance.address, "web", "/spin").await.is_good());
     outlast_the_idle_time(&instance).await;
     assert_eq!(stops_of_web(&instance), 0);
     create(&instance, "go");
     poll(TIMEOUT, async || stops_of_web(&instance), |stops| *stops == 1).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_request_whose_client_has_left_keeps_a_pod_while_the_app_may_be_working() {
+    // Each service is named for its request.
+    let cases = [
+        ("get-wait", json!({}), true),
+        ("post-wait", json!({}), true),
+        ("delete-hangup", json!({}), true),
+        ("put-wait", json!({"container-concurrency": 1}), true),
+        ("get-hangup", json!({}), false),
+        ("patch-hangup", json!({"progress-timeout": "5s"}), false),
+        ("clock", json!({}), false),
+    ];
+    let apps = Value::from_iter(cases.iter().map(|(name, keys, _)| (*name, entry(&app_command(), keys.clone()))));
+    let file = File::with(json!({"apps": apps}).to_string());
+    let instance = file.up("--sleep-after 2s").await;
+    let has = |file, name: &str| noted(&instance, file).iter().any(|line| line.starts_with(name));
+    for (name, ..) in &cases {
+        let Some((method, path)) = name.split_once('-') else { continue };
+        let request = format!("{} /{path} HTTP/1.1\r\nhost: {name}.localhost\r\n\r\n", method.to_uppercase());
+        let _client = send(instance.address, &request).await;
+        until("the app has the request", || has("waiting", name)).await;
+    }
+    for (name, ..) in cases[..6].iter().filter(|(.., stays_awake)| !stays_awake) {
+        until(name, || has("terms", name)).await;
+    }
+    outlast_the_idle_time(&instance).await;
+    for (name, _, stays_awake) in &cases {
+        assert_eq!(has("terms", name), !stays_awake, "{name}");
+    }
+    assert!(output(&instance, "why post-wait").await.contains("a request whose client has left"));
+    create(&instance, "go");
+    for name in ["get-wait", "post-wait", "put-wait"] {
+        until(name, || has("terms", name)).await;
+    }
+}
+
+#[tokio::test]
+async fn a_response_of_202_keeps_a_pod_unless_the_user_wrote_an_idle_time_and_delays_no_stop() {
+    let app = |keys| entry(&app_command(), keys);
+    let (_file, instance) = up_with(json!({"web": app(json!({})), "timed": app(json!({"sleep-after": "1s"}))})).await;
+    for name in ["web", "timed"] {
+        assert_eq!(post(instance.address, name, "/accept").await.status, 202);
+    }
+    until("the other service sleeps", || !noted(&instance, "terms").is_empty()).await;
+    assert!(output(&instance, "status web").await.contains("ten minutes after a response of 202"));
+    output(&instance, "restart web").await;
+    assert_eq!(stops_of_web(&instance), 1);
 }
 
 #[tokio::test]

@@ -113,7 +113,7 @@ async fn a_restart_ends_an_event_source_once_the_running_requests_have_finished(
 
 #[tokio::test]
 async fn a_restart_lets_an_event_stream_deliver_its_result_within_the_stop_timeout() {
-    let file = File::with(yaml(&[&app("web", "", "")]));
+    let file = File::with(yaml(&[&app("web", "", "max-scale=1")]));
     let instance = file.up("--stop-timeout 1h").await;
     let mut events = begin(&instance, "/stream/0", "accept: text/event-stream\r\n").await;
     let tab = websocket(&instance).await;

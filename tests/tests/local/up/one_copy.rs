@@ -6,7 +6,7 @@ use crate::support::until_logged;
 use rustix::process::Signal;
 use std::ops::Range;
 use std::time::{Duration, Instant};
-use tests::support::local::instance::kill;
+use tests::support::local::instance::{kill, run_to_end};
 
 fn locking(variables: &str, annotations: &str) -> String {
     yaml(&[&app("web", &format!("LOCK=data {variables}"), annotations)])
@@ -93,15 +93,15 @@ async fn random_edits_restarts_kills_sleeps_and_bursts_never_contend_the_lock() 
 
 #[tokio::test]
 async fn an_edit_stops_the_old_copy_first_and_a_failed_one_brings_it_back_until_it_has_slept() {
-    let file = File::with(locking("VERSION=1", ""));
+    let file = File::with(locking("VERSION=1", "max-scale=1"));
     let instance = file.up("").await;
     let load = Load::on(instance.address, "web");
     let tab = websocket(&instance).await;
-    file.save(locking("VERSION=2", ""));
+    file.save(locking("VERSION=2", "max-scale=1"));
     until_version(&instance, "2").await;
     assert_eq!(rest(tab).await, GOING_AWAY);
 
-    file.save(locking("VERSION=3 NEEDS=cure", ""));
+    file.save(locking("VERSION=3 NEEDS=cure", "max-scale=1"));
     until_logged(&instance, "the old revision comes back").await;
     until_version(&instance, "2").await;
     load.finish().await;
@@ -125,19 +125,16 @@ async fn an_edit_that_failed_beside_the_old_copy_succeeds_once_that_sleeps() {
 }
 
 #[tokio::test]
-async fn a_restart_stops_the_old_copy_first_unless_the_service_asks_for_scale() {
+async fn a_restart_stops_the_old_copy_first_unless_the_service_has_a_number_of_pods() {
+    let trigger = json!({"type": "cpu", "metricType": "Utilization", "metadata": {"value": "90"}});
     let cases = [
         ("plain", json!({"sleep-after": "10m"}), true),
         ("kept", json!({"min-scale": 1}), true),
-        ("limit", json!({"container-concurrency": 5}), false),
-        ("target", json!({"target": 5}), false),
-        ("rate", json!({"metric": "rps"}), false),
+        ("limit", json!({"container-concurrency": 5}), true),
+        ("target", json!({"target": 5}), true),
+        ("rate", json!({"metric": "rps"}), true),
+        ("trigger", json!({"triggers": [trigger]}), true),
         ("scale", json!({"max-scale": 3}), false),
-        (
-            "trigger",
-            json!({"triggers": [{"type": "cpu", "metricType": "Utilization", "metadata": {"value": "90"}}]}),
-            false,
-        ),
     ];
     let locked = |name: &str, keys: &Value| {
         let mut app = entry(&app_command(), keys.clone());
@@ -155,8 +152,45 @@ async fn a_restart_stops_the_old_copy_first_unless_the_service_asks_for_scale() 
 }
 
 #[tokio::test]
+async fn load_waits_at_one_copy_until_the_user_adds_the_line_that_status_and_why_print() {
+    let apps = |keys| json!({"web": entry(&app_command(), keys)});
+    let (file, instance) = up_with(apps(json!({"container-concurrency": 1}))).await;
+    let held: JoinSet<_> = (0..10).map(|_| post(instance.address, "web", "/wait")).collect();
+    for line in ["status web", "why web"] {
+        poll(TIMEOUT, async || output(&instance, line).await, |text| text.contains("add `max-scale: 10`"))
+            .await
+            .unwrap();
+    }
+    assert_eq!(noted(&instance, "starts").len(), 1);
+    file.save(json!({"apps": apps(json!({"container-concurrency": 1, "max-scale": 10}))}).to_string());
+    until("more copies run", || noted(&instance, "starts").len() > 1).await;
+    create(&instance, "go");
+    assert!(held.join_all().await.iter().all(Response::is_good));
+}
+
+#[tokio::test]
+async fn traffic_is_not_split_between_revisions_of_an_app_that_runs_once() {
+    for (max_scale, code) in [(1, 1), (2, 0)] {
+        let [mut old, mut new] =
+            ["1", "2"].map(|it| app("web", &format!("VERSION={it}"), &format!("max-scale={max_scale}")));
+        old["spec"]["template"]["metadata"]["name"] = json!("web-old");
+        new["spec"]["template"]["metadata"]["name"] = json!("web-new");
+        new["spec"]["traffic"] =
+            json!([{"revisionName": "web-old", "percent": 90}, {"latestRevision": true, "percent": 10}]);
+        let file = File::with(yaml(&[&old, &new]));
+        let ended = run_to_end(&["check", file.path.to_str().unwrap()]).await.unwrap();
+        assert_eq!(
+            (ended.code, ended.stderr.contains("would run a copy")),
+            (Some(code), code == 1),
+            "{}",
+            ended.stderr
+        );
+    }
+}
+
+#[tokio::test]
 async fn a_request_waits_for_the_copy_that_is_going_to_sleep() {
-    let file = File::with(locking("SAVED=saved", "sleep-after=1s"));
+    let file = File::with(locking("SAVED=saved", "sleep-after=1s max-scale=1"));
     let instance = file.up("--stop-timeout 1h").await;
     pid(&instance, "web").await;
     wait_for("it saves", async || !noted(&instance, "terms").is_empty()).await.unwrap();

@@ -89,7 +89,7 @@ time.sleep(600)";
 
 #[tokio::test]
 async fn a_siblings_url_survives_its_removal() {
-    let front = service("front", &python("serve(listen(), lambda _: (200, os.environ['BACK_URL'][7:]))"));
+    let front = service("front", &python("serve(listen(), lambda _: (200, os.environ['ZEROSCALE_URL_BACK'][7:]))"));
     let back = service("back", &python("serve(listen(), lambda _: (200, 'back'))"));
     let file = File::with(yaml(&[&front, &back]));
     let instance = file.up("").await;

@@ -7,7 +7,7 @@ use std::process::Command;
 use std::time::Duration;
 
 /// A cold Python or Node app on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(180);
+pub(super) const PATIENCE: Duration = Duration::from_secs(180);
 /// Fails on a 4xx or a 5xx, and keeps cookies as a browser does.
 const CURL: &str = "curl() { command curl --silent --show-error --fail -b cookies -c cookies \"$@\"; }";
 
@@ -90,8 +90,6 @@ async fn survives(name: &str, write: &str, read: &str) {
     let status = poll(PATIENCE, status, has_moved).await.unwrap();
     run(home, name, read);
     assert!(!status.contains("restarts"), "{status}");
-    let is_exposed = |log: &String| log.contains("other machines can reach");
-    poll(TIMEOUT, async || instance.output(), |log| is_exposed(log) == (name == "sync")).await.unwrap();
 }
 
 /// The page's first code block in this language.
@@ -101,7 +99,7 @@ fn block(language: &str) -> String {
     rest.split_once("```").unwrap().0.to_owned()
 }
 
-fn at_home<'a>(command: &'a mut Command, home: &Path) -> &'a mut Command {
+pub(super) fn at_home<'a>(command: &'a mut Command, home: &Path) -> &'a mut Command {
     let secrets = ["PASSWORD", "STGUIAPIKEY", "JUPYTER_TOKEN"].map(|name| (name, "only-for-this-test"));
     // Debian's Python would not find the apps' modules.
     let path = std::env::var_os("PATH").unwrap();

@@ -53,7 +53,7 @@ async fn a_restart_closes_websockets_and_lets_requests_finish() {
     let (socket, slow) = (open(&instance, "/socket").await, open(&instance, "/slow").await);
     tokio::join!(output(&instance, "restart web"), async {
         assert!(rest(socket).await.ends_with(&[0x88, 2, 3, 0xe9]), "a close frame with 1001");
-        until_status_has(&instance, "1 terminating, 1 blocked by max-scale").await;
+        until_status_has(&instance, "1 terminating, 1 blocked by the previous pod").await;
         std::fs::write(instance.file("go"), "").unwrap();
         assert!(rest(slow).await.ends_with(old.as_bytes()));
     });

@@ -24,13 +24,13 @@ async fn a_service_gets_its_arguments_variables_hosts_and_siblings() {
         json!({"zeroscale.dev/port": port, "zeroscale.dev/hosts": "a.example, *.b.example"});
     let container = &mut front["spec"]["template"]["spec"]["containers"][0];
     container["env"] = json!([{"name": "A", "value": 1.5}, {"name": "B", "value": "$(A) $(K_REVISION)"}]);
-    container["args"] = json!(["$(B)", "$$(B)", "$(PORT)", "$(BACK_END_URL)"]);
+    container["args"] = json!(["$(B)", "$$(B)", "$(PORT)", "$(ZEROSCALE_URL_BACK_END)"]);
     let file = File::with(yaml(&[&front, &evaluator("back-end")]));
     let instance = file.up("--shutdown-timeout 1h").await;
     let ask = async |expression| evaluate(instance.address, "front.localhost:80", expression).await;
 
     assert_eq!(ask("sys.argv[1:3]").await, "['1.5 front-00001', '$(B)']");
-    assert_eq!(ask("sys.argv[3:]==[str(PORT),os.environ['BACK_END_URL']]").await, "True");
+    assert_eq!(ask("sys.argv[3:]==[str(PORT),os.environ['ZEROSCALE_URL_BACK_END']]").await, "True");
     let call = "web.urlopen(sys.argv[4]+\"/os.environ['K_SERVICE']\").read().decode()";
     assert_eq!(ask(call).await, "back-end");
     let own = SocketAddr::new(instance.address.ip(), port);
@@ -158,6 +158,7 @@ async fn an_edit_that_needs_a_busy_port_is_rejected() {
     file.save(yaml(&[&annotated(web, json!({"zeroscale.dev/port": busy.local_addr().unwrap().port()}))]));
     until_logged(&instance, "[zeroscale.dev/port]: cannot listen on").await;
     assert!(post(instance.address, "web", "/").await.is_good());
+    let file = File::with(std::fs::read(&file.path).unwrap());
     assert!(Instance::up("", &file.path).await.err().unwrap().to_string().contains("cannot listen on"));
 }
 

@@ -1,4 +1,4 @@
-//! Sessions in an app's memory: `sticky`, and the warning for a service without it.
+//! Sessions in an app's memory.
 
 use super::stateful::*;
 use super::*;
@@ -34,22 +34,13 @@ async fn after_an_edit_a_session_keeps_its_old_pod_until_its_stream_ends() {
 }
 
 #[tokio::test]
-async fn only_a_service_that_is_not_set_up_for_a_second_pod_warns_of_it() {
-    for (flags, warns) in [("", true), ("--sticky", false), ("--max-scale 2", false)] {
-        let instance = Instance::start(&format!("--name web {flags}"), &app_command()).await.unwrap();
-        let (first, cookie) = visit(&instance, "").await;
-        let mut streams = Vec::new();
-        for _ in 0..150 {
-            streams.push(begin(&instance, "/events", "").await);
-        }
-        wait_for("a second pod serves", async || visit(&instance, "").await.0 != first).await.unwrap();
-        let status = output(&instance, "status").await;
-        assert_eq!(status.contains("`max-scale: 1`") && status.contains("`sticky`"), warns, "{status}");
-        if warns {
-            until_logged(&instance, "load has started a second pod").await;
-        }
-        if flags == "--sticky" {
-            assert_eq!(visit(&instance, &cookie).await.0, first);
-        }
+async fn under_run_a_session_keeps_its_pod_when_load_adds_another() {
+    let instance = Instance::start("--name web --sticky --max-scale 2", &app_command()).await.unwrap();
+    let (first, cookie) = visit(&instance, "").await;
+    let mut streams = Vec::new();
+    for _ in 0..150 {
+        streams.push(begin(&instance, "/events", "").await);
     }
+    wait_for("a second pod serves", async || visit(&instance, "").await.0 != first).await.unwrap();
+    assert_eq!(visit(&instance, &cookie).await.0, first);
 }

@@ -32,6 +32,8 @@ def stop(*_):
     wait_for(os.environ.get("SAVED", "."))
     # The lock outlasts the signal, as it does while an app saves.
     time.sleep(0.05)
+    print("saved", flush=True)
+    note("saves")
     os._exit(0)
 
 
@@ -86,6 +88,14 @@ class Handler(BaseHTTPRequestHandler):
         elif action == "wait":
             note("waiting")
             wait_for("go")
+        elif action == "hangup":
+            # As Node does, it closes the connection when its client leaves, and works on.
+            note("waiting")
+            self.rfile.read(1)
+            self.connection.shutdown(socket.SHUT_RDWR)
+            wait_for("go")
+        elif action == "accept":
+            return self.wfile.write(b"HTTP/1.1 202 X\r\nContent-Length: 0\r\n\r\n")
         elif action == "spin":
             threading.Thread(target=spin, daemon=True).start()
         elif action == "lease":
@@ -93,7 +103,7 @@ class Handler(BaseHTTPRequestHandler):
             urllib.request.build_opener(urllib.request.ProxyHandler({})).open(url, b"").close()
         return self.respond(f"{os.getpid()} {os.environ.get('VERSION', '')}".encode())
 
-    do_POST = do_GET
+    do_POST = do_PUT = do_PATCH = do_DELETE = do_GET
 
 
 class Server(ThreadingHTTPServer):

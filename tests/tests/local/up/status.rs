@@ -129,32 +129,6 @@ while True:
 }
 
 #[tokio::test]
-async fn an_app_that_listens_outside_loopback_is_named_by_the_log_and_by_status() {
-    let Some(_network) = exposure::network::enter() else { return };
-    let app = |script: &str| entry(&crate::support::python(script), json!({"min-scale": 1}));
-    let worker = "import socket, time; server = socket.create_server(('', 5432)); time.sleep(1000)";
-    let (_file, instance) = up_with(json!({
-        "closed": app("serve(listen())"),
-        "six": app("serve(socket.create_server(('::', PORT), family=socket.AF_INET6, dualstack_ipv6=True))"),
-        "child": app("os.fork() and os.wait()\nserve(listen('0.0.0.0'))"),
-        "second": app("other = listen('0.0.0.0', 2222)\nserve(listen())"),
-        "worker": {"command": ["python3", "-c", worker], "worker": true},
-    }))
-    .await;
-    for (name, address) in
-        [("six", "[::]:"), ("child", "0.0.0.0:"), ("second", "0.0.0.0:2222"), ("worker", "0.0.0.0:5432")]
-    {
-        let warning = format!("warning: {name}: other machines can reach the app at {address}");
-        poll(TIMEOUT, async || output(&instance, "status").await, |status| status.contains(&warning)).await.unwrap();
-    }
-    assert!(output(&instance, "status six").await.contains("other machines can reach"));
-    assert!(!output(&instance, "status").await.contains("warning: closed"));
-    poll(TIMEOUT, async || instance.output().matches("other machines can reach").count(), |lines| *lines == 4)
-        .await
-        .unwrap();
-}
-
-#[tokio::test]
 async fn why_names_a_stream_that_keeps_a_service_awake() {
     let file = File::with(yaml(&[&stateful::app("web", "", "")]));
     let instance = file.up("").await;

@@ -59,6 +59,10 @@ async fn at_the_limit_on_processes_the_apps_keep_serving_and_an_edit_removes_the
         "late": entry(&app.command, json!({})),
         "leaky": {"command": ["python3", "-c", LEAK], "worker": true},
     });
+    // The test is another user.
+    for name in ["web", "late"] {
+        apps[name]["hosts"] = format!("{name}.localhost").into();
+    }
     let file = File::with(json!({"apps": apps}).to_string());
     let prelude = format!("chown {user} \"$XDG_RUNTIME_DIR\"; {become_user} prlimit --nproc=60");
     let instance = Instance::launch(&mut up_after(&prelude, &file)).await.unwrap();

@@ -2,7 +2,9 @@
 
 use super::*;
 use futures::future::join_all;
+use model::service::HoldSlot;
 use policy::admission::abandoned::{HOLD_MAX, HOLD_MIN, HOLDS_WITHOUT_LIMIT_MAX};
+use std::ops::RangeInclusive;
 use tests::support::apps::RealApp;
 use tests::support::wire::h2c;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -14,7 +16,7 @@ const NOTICED: Duration = Duration::from_millis(300);
 /// In paused time, well below [`HOLD_MAX`], after which every abandoned request frees its slot.
 const PROMPTLY: Duration = Duration::from_secs(10);
 
-const CHUNKED: &str = "POST / HTTP/1.1\r\nhost: a\r\ntransfer-encoding: chunked\r\n\r\n0\r\n\r\n";
+const CHUNKED: &str = "GET / HTTP/1.1\r\nhost: a\r\ntransfer-encoding: chunked\r\n\r\n0\r\n\r\n";
 
 #[derive(Clone, Copy, Debug)]
 enum Leaving {
@@ -120,6 +122,54 @@ async fn the_app_sees_the_disconnect_at_once_and_the_slot_stays_taken_until_it_r
 }
 
 #[tokio::test(start_paused = true)]
+async fn under_a_limit_the_app_is_not_told_that_a_writer_has_left_and_the_slot_stays_taken_until_it_responds() {
+    pace_clock();
+    let case = async |entry, method: &str, uses_http2: bool| {
+        let mut app = SlowApp::start(true).await;
+        let front = Front::start(entry, app.address, 1, Compat::Better).await;
+        app.serve(front.request("/", "").await, Duration::ZERO).await;
+        if uses_http2 {
+            let client = h2c::Client::open(front.address).await.unwrap();
+            let (_response, mut stream) = client.begin(h2c::request(method, "/"), true).await.unwrap();
+            app.expect("request").await;
+            stream.send_reset(h2::Reason::CANCEL);
+        } else {
+            let _client = send(front.address, &GET.replace("GET", method)).await;
+            app.expect("request").await;
+        }
+        let next = front.request("/", "").await;
+        sleep(HOLD_MAX + PROMPTLY).await;
+        assert!(app.events.is_empty(), "{entry:?}, {method}, {uses_http2}: {:?}", app.events.try_recv());
+        app.gate.add_permits(1);
+        app.serve(next, Duration::ZERO).await;
+    };
+    for entry in [Entry::Sidecar, Entry::Both] {
+        join_all([("POST", false), ("DELETE", false), ("PUT", true)].map(|(method, h2)| case(entry, method, h2))).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_call_an_unfinished_upload_and_a_write_without_a_limit_or_with_the_opt_out_are_cancelled() {
+    pace_clock();
+    let case = async |(limit, hold_slot, headers): (u32, HoldSlot, &str)| {
+        let mut app = SlowApp::start(true).await;
+        let sidecar = TestSidecar::with(app.address, limit, |config| config.hold_slot = hold_slot).await;
+        let client = send(sidecar.address, &format!("POST / HTTP/1.1\r\nhost: a\r\n{headers}\r\n")).await;
+        app.expect("request").await;
+        drop(client);
+        app.expect("end of input").await;
+        app.serve(send(sidecar.address, GET).await, Duration::ZERO).await;
+    };
+    let cases = [
+        (1, HoldSlot::Writes, "content-type: application/grpc-web\r\n"),
+        (1, HoldSlot::Writes, "content-length: 10000000\r\n\r\nthe start"),
+        (0, HoldSlot::Writes, ""),
+        (1, HoldSlot::Never, ""),
+    ];
+    join_all(cases.map(case)).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_app_that_cancels_frees_the_slot_at_once_as_any_does_in_strict_mode() {
     pace_clock();
     let case = async |(entry, leaving): (Entry, Leaving), compat| {
@@ -198,22 +248,38 @@ async fn a_response_to_a_request_that_was_sent_after_the_client_left_frees_the_s
 }
 
 #[tokio::test(start_paused = true)]
-async fn abandoned_requests_are_no_load() {
+async fn abandoned_requests_keep_the_last_pod_but_add_none() {
     pace_clock();
     for (limit, abandoned) in [(3, 3), (0, HOLDS_WITHOUT_LIMIT_MAX + 8)] {
         let app = App::gated().await;
         let mut front = Front::start(Entry::Both, app.address, limit, Compat::Better).await;
         let clients = join_all((0..abandoned).map(|_| send(front.address, GET))).await;
         until("the app has them", || app.in_flight() == abandoned).await;
-        let mut until_load = async |wanted: usize| {
+        let mut until_load = async |wanted: RangeInclusive<f64>| {
             let load = async || front.sidecar.stats.next().await.unwrap().stats[0].1.average_concurrency;
-            timeout(PROMPTLY, poll(TIMEOUT, load, |load| *load == wanted as f64)).await.unwrap().unwrap();
+            timeout(PROMPTLY, poll(TIMEOUT, load, |load| wanted.contains(load))).await.unwrap().unwrap();
         };
-        until_load(abandoned).await;
+        until_load(abandoned as f64..=abandoned as f64).await;
         drop(clients);
-        until_load(0).await;
+        until_load(0.001..=0.01).await;
         assert_eq!(app.in_flight(), abandoned);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_response_of_202_keeps_the_last_pod_for_its_time() {
+    pace_clock();
+    let app = listen(|mut stream| async move {
+        read_head(&mut stream).await;
+        let _ = stream.write_all(b"HTTP/1.1 202 Accepted\r\ncontent-length: 0\r\nconnection: close\r\n\r\n").await;
+    });
+    let mut sidecar = TestSidecar::with(app.await, 0, |config| config.awake_after_accepted = Some(PROMPTLY)).await;
+    assert!(get(sidecar.address, "/", "").await.starts_with("HTTP/1.1 202"));
+    let accepted = Instant::now();
+    let mut load = async || sidecar.stats.next().await.unwrap().stats[0].1.average_concurrency;
+    poll(TIMEOUT, &mut load, |load| *load > 0.0).await.unwrap();
+    poll(TIMEOUT, &mut load, |load| *load == 0.0).await.unwrap();
+    assert!(accepted.elapsed() > PROMPTLY / 2, "{:?}", accepted.elapsed());
 }
 
 #[tokio::test(start_paused = true)]

@@ -10,7 +10,7 @@ mod table;
 mod tests;
 mod value;
 
-pub use resolve::{Conflict, Given, Problem, change, idle_time, sleep_after};
+pub use resolve::{Conflict, Given, Problem, change, idle_time, sleep_after, usual_max_scale};
 pub use table::*;
 pub use value::{Kind, Value};
 

@@ -51,6 +51,10 @@ impl Problem {
 }
 
 impl Given {
+    fn has_idle_time(&self) -> bool {
+        [&WINDOW, &SCALE_DOWN_DELAY, &RETENTION].iter().any(|time| self.get(time).is_some())
+    }
+
     /// Sets or replaces a value.
     pub fn set(&mut self, setting: &'static Setting, value: impl Into<Value>) {
         self.entries.push((setting, Ok(value.into())));
@@ -98,6 +102,12 @@ impl Given {
             (setting.set)(&mut spec, value.unwrap_or(Value::Number(0.0)));
         }
         spec.has_target = self.get(&TARGET).is_some();
+        spec.has_idle_time = self.has_idle_time();
+        let least_pods = spec.bounds.min_scale.max(spec.scale.activation_scale).max(spec.scale.initial_scale);
+        if platform == Platform::Local && self.entry(&MAX_SCALE).is_none() && least_pods > 1 {
+            // Whoever asks for several pods has an app that may run several times.
+            (MAX_SCALE.set)(&mut spec, usual_max_scale());
+        }
 
         if spec.learns_capacity && spec.container_concurrency > 0 {
             let message = "cannot be combined with a concurrency limit, which already gives a pod's capacity";
@@ -203,6 +213,7 @@ pub fn change(old: &ServiceSpec, given: &Given) -> ServiceSpec {
         }
     }
     new.has_target |= given.get(&TARGET).is_some();
+    new.has_idle_time |= given.has_idle_time();
     new
 }
 
@@ -217,6 +228,11 @@ fn carried_over(setting: &'static Setting, old: &ServiceSpec, new: &ServiceSpec)
     // A percentage is stored as the value computed from it, so setting it again could add a rounding error.
     let is_percentage = [&UTILIZATION, &PANIC_WINDOW, &PANIC_THRESHOLD].contains(&setting);
     if is_percentage && setting.of(new) == value { None } else { Some(value) }
+}
+
+/// The default maximum of a service that may run several times.
+pub fn usual_max_scale() -> Value {
+    MAX_SCALE.fixed_default(Platform::Kubernetes).unwrap_or(Value::Number(0.0))
 }
 
 /// Returns how long the last pod stays after the last request, before it dozes or stops.
@@ -248,6 +264,7 @@ pub fn sleep_after(spec: &mut ServiceSpec, time: Duration, window_is_chosen: boo
         spec.scale.stable_window = window_max;
     }
     spec.bounds.retention = time - delay - windows.stable;
+    spec.has_idle_time = true;
     Ok(())
 }
 

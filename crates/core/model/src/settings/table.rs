@@ -5,6 +5,7 @@ use super::Kind::{Choice, Count, Duration, List, Number, Percent, Text};
 use super::Platform::{File, Local, Simulator};
 use super::{Setting, Value};
 use crate::revision::{Metric, NO_LIMIT, WindowSpec};
+use crate::service::HoldSlot;
 use crate::service::{DEFAULT_REQUEST_TIMEOUT, StopSignal};
 
 /// An upper bound of this size or more only guards against overflow, and is not documented.
@@ -104,7 +105,8 @@ table! {
         name: "max-scale", file: "scale.max", resource: "scaling.maxScale",
         annotation: "autoscaling.knative.dev/max-scale", config: "max-scale",
         help: "Maximum number of pods; 0 = no limit",
-        default: Fixed("10"), except: &[(File, "0")],
+        // A local app may keep its data in a file. A higher minimum lifts that default: see `Given::resolve`.
+        default: Fixed("10"), except: &[(File, "0"), (Local, "1")],
         get: |spec| spec.bounds.max_scale.into(),
         set: |spec, value| spec.bounds.max_scale = value.pods(),
     }
@@ -236,7 +238,7 @@ table! {
     BUSY_CPU {
         name: "busy-cpu", annotation: "zeroscale.dev/busy-cpu", decides: false,
         help: "A local pod that uses more than this share of one core keeps the service awake; 0 = off",
-        kind: Percent, range: 0.0..=100_000.0, needs_requests: true,
+        kind: Percent, range: 0.0..=100_000.0, except: &[(Local, "5")], needs_requests: true,
         get: |spec| spec.busy_cpu.into(),
         set: |spec, value| spec.busy_cpu = value.number(),
     }
@@ -252,7 +254,7 @@ table! {
     STOP_TIMEOUT {
         name: "stop-timeout", resource: "timeouts.stop", compose: "stop_grace_period", heading: "Pods",
         decides: false, restarts_pods: true,
-        help: "Time for the app to exit after its last request, before it is killed",
+        help: "Time for the app to exit after its last request, before it is killed; unless it is set, a local process may take longer",
         kind: Duration, default: Fixed("30s"), except: &[(Local, "10s")],
         get: |spec| spec.stop_timeout.into(),
         set: |spec, value| spec.stop_timeout = value.duration(),
@@ -265,6 +267,13 @@ table! {
         not_for_containers: "the engine stops a container",
         get: |spec| Value::Text(spec.stop_signal.to_string()),
         set: |spec, value| spec.stop_signal = value.as_text().parse().unwrap_or_default(),
+    }
+    HOLD_SLOT {
+        name: "hold-slot", resource: "holdSlot", annotation: "zeroscale.dev/hold-slot", heading: "Requests",
+        help: "Hide a client's disconnect from the app, and keep its slot until the response; writes = only for those, under a concurrency limit",
+        kind: Choice(&["false", "true", "writes"]), default: Fixed("writes"), decides: false, restarts_pods: true,
+        get: |spec| u32::from(spec.hold_slot as u8).into(),
+        set: |spec, value| spec.hold_slot = [HoldSlot::Never, HoldSlot::Always, HoldSlot::Writes][value.number() as usize],
     }
     WAIT_LIMIT {
         name: "wait-limit", resource: "timeouts.wait", heading: "Requests",

@@ -39,7 +39,7 @@ enum Origin {
 const TRUE: [&str; 6] = ["1", "t", "T", "TRUE", "true", "True"];
 const FALSE: [&str; 6] = ["0", "f", "F", "FALSE", "false", "False"];
 
-pub(super) fn parse_bool(text: &str) -> Option<bool> {
+pub fn parse_bool(text: &str) -> Option<bool> {
     (TRUE.contains(&text) || FALSE.contains(&text)).then(|| TRUE.contains(&text))
 }
 

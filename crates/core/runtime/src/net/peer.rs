@@ -39,13 +39,27 @@ pub struct Sockets {
 /// The inode and the user of the socket that accepts connections to a loopback address. `None` if
 /// there is none, as for a port that NAT forwards, or if the kernel does not say.
 pub fn listener(address: SocketAddr) -> Option<(u32, u32)> {
-    static SOCKETS: LazyLock<Sockets> = LazyLock::new(Sockets::default);
     SOCKETS.listener(address)
 }
+
+/// The inode of a socket that accepts connections to `port` from other machines, on all of this machine's addresses.
+pub fn public_listener(port: u16) -> Option<u32> {
+    // No machine has these addresses (RFC 5737 and 3849), so only a listener on all addresses matches.
+    let ips = [IpAddr::from([192, 0, 2, 0]), IpAddr::from([0x2001, 0xdb8, 0, 0, 0, 0, 0, 0])];
+    let inode = |reply: &[u8]| word(reply, INODE_AT).filter(|_| parse(reply) == Guess::Here);
+    ips.into_iter().find_map(|ip| SOCKETS.look_up(SocketAddr::new(ip, port), SocketAddr::new(ip, 0), inode))
+}
+
+static SOCKETS: LazyLock<Sockets> = LazyLock::new(Sockets::default);
 
 impl Sockets {
     /// Whether a process still holds the peer's end of a loopback connection.
     pub fn guess(&self, peer: SocketAddr, local: SocketAddr) -> Guess {
+        if peer.ip().to_canonical().is_loopback() { self.guess_of_local(peer, local) } else { Guess::Unknown }
+    }
+
+    /// The same for any peer that is known to be on this machine.
+    pub fn guess_of_local(&self, peer: SocketAddr, local: SocketAddr) -> Guess {
         self.look_up(peer, local, |reply| Some(parse(reply))).unwrap_or(Guess::Unknown)
     }
 
@@ -60,15 +74,12 @@ impl Sockets {
     fn listener(&self, address: SocketAddr) -> Option<(u32, u32)> {
         // No connection comes from port 0, so the lookup falls through to the listeners.
         let nobody = SocketAddr::new(address.ip(), 0);
-        self.identify(address, nobody)
+        self.identify(address, nobody).filter(|_| address.ip().to_canonical().is_loopback())
     }
 
     fn look_up<T>(&self, peer: SocketAddr, local: SocketAddr, read: impl FnOnce(&[u8]) -> Option<T>) -> Option<T> {
         let peer = canonical(peer);
         let local = canonical(local);
-        if !peer.ip().is_loopback() {
-            return None;
-        }
         let mut netlink = self.netlink.lock();
         let socket = match &mut *netlink {
             Some(socket) => socket,
@@ -110,8 +121,8 @@ fn request(peer: SocketAddr, local: SocketAddr) -> [u8; REQUEST_BYTES] {
     out.extend(local.port().to_be_bytes());
     out.extend(octets(peer.ip()));
     out.extend(octets(local.ip()));
-    // Any interface; no cookie.
-    out.extend(0u32.to_ne_bytes());
+    // The interface, for a socket that is bound to one: loopback's index is 1. No cookie.
+    out.extend(u32::from(peer.ip().is_loopback()).to_ne_bytes());
     out.extend([0xff; 8]);
     let mut bytes = [0; REQUEST_BYTES];
     debug_assert_eq!(out.len(), bytes.len());

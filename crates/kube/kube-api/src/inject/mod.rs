@@ -19,6 +19,7 @@ use crate::resource::{self, Settings};
 use crate::{names, vendors};
 use grace::Grace;
 use model::duration;
+use model::service::HoldSlot;
 use model::service::Protocol;
 use ports::Ports;
 use serde::Deserialize;
@@ -111,8 +112,8 @@ fn service_env(service: &str, settings: &Settings, port: &ScaledPort) -> Vec<(&'
     if progress.is_some() || settings.revision.request_timeout().is_none() {
         variables.push(("ZEROSCALE_PROGRESS_TIMEOUT", duration::text(progress.unwrap_or_default())));
     }
-    if settings.hold_slot {
-        variables.push(("ZEROSCALE_HOLD_SLOT", true.to_string()));
+    if settings.revision.hold_slot != HoldSlot::Writes {
+        variables.push(("ZEROSCALE_HOLD_SLOT", (settings.revision.hold_slot == HoldSlot::Always).to_string()));
     }
     if settings.forwarded_for == ForwardedFor::Pass {
         variables.push(("ZEROSCALE_FORWARDED_FOR", "pass".to_owned()));
@@ -226,6 +227,9 @@ impl Injector {
             values.insert("ZEROSCALE_APP_FALLBACK_ADDRS", "$(POD_IPS),127.0.0.1,::1".to_owned());
         }
         values.extend(service_env(service, settings, port));
+        // It is no part of the summary, because a change of the idle time replaces no pod.
+        let awake = settings.revision.awake_after_accepted();
+        values.extend(awake.map(|time| ("ZEROSCALE_AWAKE_AFTER_202", duration::text(time))));
         values.extend(grace.variables());
         values.extend(injection.secrets.variables());
         values.extend(self.env.iter().map(|(name, value)| (name.as_str(), value.clone())));

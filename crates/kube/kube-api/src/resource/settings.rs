@@ -24,7 +24,6 @@ pub struct Settings {
     pub signals: Result<Option<Arc<Signals>>, Invalid>,
     pub(crate) app_address: AppAddress,
     pub forwarded_for: ForwardedFor,
-    pub hold_slot: bool,
     /// `None` for the installation's, or if they are invalid.
     pub sidecar_resources: Option<Value>,
     /// The values out of range. Their defaults apply, so that a bad edit does not take a running service down.
@@ -38,6 +37,8 @@ impl Settings {
         let (mut revision, problems) =
             given(spec).resolve(spec.service_name().unwrap_or(workload), Platform::Kubernetes);
         revision.configuration = workload.into();
+        // The schema fills in the defaults, so only another value shows that the user has written one.
+        revision.has_idle_time = settings::idle_time(&revision) != settings::idle_time(&ServiceSpec::named(""));
         let out_of_range = problems.iter().filter(|problem| !problem.is_tolerated).map(|problem| {
             let message = problem.message(|bound| format!("spec.{}", bound.resource));
             Invalid::new(Reason::InvalidSpec, format!("spec.{}", problem.setting.resource), message)
@@ -81,7 +82,7 @@ impl Settings {
             invalid.push(Invalid::new(Reason::InvalidSpec, "spec.scaling.learnCapacity", problem));
             revision.learns_capacity = false;
         }
-        if spec.hold_slot && !(spec.sidecar && spec.service.is_some()) {
+        if spec.hold_slot == Some(true) && !(spec.sidecar && spec.service.is_some()) {
             invalid.push(Invalid::new(Reason::InvalidSpec, "spec.holdSlot", "needs spec.service and the sidecar"));
         }
         // Only an activator applies these, so requests must not bypass it.
@@ -101,16 +102,7 @@ impl Settings {
         let app_address = spec.app_address.unwrap_or(status.default_app_address());
         let default_forwarded_for = if status.is_adopted_earlier() { ForwardedFor::Append } else { ForwardedFor::Pass };
         let forwarded_for = spec.forwarded_for.unwrap_or(default_forwarded_for);
-        Settings {
-            revision,
-            rules,
-            signals,
-            app_address,
-            forwarded_for,
-            hold_slot: spec.hold_slot,
-            sidecar_resources,
-            invalid,
-        }
+        Settings { revision, rules, signals, app_address, forwarded_for, sidecar_resources, invalid }
     }
 }
 

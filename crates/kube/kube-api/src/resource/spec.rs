@@ -68,10 +68,10 @@ pub struct Spec {
     #[serde(default)]
     #[schemars(range(min = 0, max = 1_000_000))]
     pub(crate) container_concurrency: i32,
-    /// Hides a client's disconnect from the app, and keeps its slot until the app has responded. It keeps
-    /// containerConcurrency for apps that close the connection and go on working, such as Node and uvicorn.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) hold_slot: bool,
+    /// With true, the app is not told of a client's disconnect, and the request keeps its slot until the app has
+    /// responded. Unset, that applies only to writes under a containerConcurrency; with false, to no request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) hold_slot: Option<bool>,
     /// Whether to inject the sidecar. Without it every request passes through an activator.
     #[serde(default = "enabled")]
     pub sidecar: bool,

@@ -20,6 +20,7 @@ use kube_watch::doze::Dozing;
 use kube_watch::signals::Health;
 use kube_watch::startup::Startup;
 use kube_watch::view::Stall;
+use model::service::HoldSlot;
 use model::service::StartFailureKind;
 use policy::scaling::doze;
 use std::time::Duration;
@@ -301,14 +302,18 @@ fn sidecar(inputs: &Inputs<'_>, route: &Route, next: &Status) -> State {
     let (status, reason, message) = if !inputs.scaled.spec.sidecar {
         (False, Reason::Disabled, "spec.sidecar is false, so the activators stay in the path")
     } else if let Some(closed) = &inputs.network.access.blocked_sidecar {
-        let loss = if inputs.scaled.settings.hold_slot { ", and holdSlot has no effect" } else { "" };
+        let loss = if inputs.scaled.settings.revision.hold_slot == HoldSlot::Always {
+            ", and holdSlot has no effect"
+        } else {
+            ""
+        };
         let remedy = closed.how_to_allow_sidecar();
         return (
             False,
             Reason::PolicyBlocksSidecar,
             format!("The activators connect to the app itself{loss}: {remedy}"),
         );
-    } else if inputs.scaled.limits_several_ports() && inputs.scaled.settings.hold_slot {
+    } else if inputs.scaled.limits_several_ports() && inputs.scaled.settings.revision.hold_slot == HoldSlot::Always {
         (False, Reason::Disabled, "holdSlot has no effect, because containerConcurrency covers several ports")
     } else if inputs.scaled.limits_several_ports() {
         (False, Reason::Disabled, "The activators enforce containerConcurrency, because it covers several ports")

@@ -34,5 +34,5 @@ fn port(number: u16, ingresses: &[&Translation]) -> Port {
         }
     }
     let listeners = vec![Listener { host: Host::Any, routes }];
-    Port { public_port: if tls { 443 } else { 80 }, tls, certificates, listeners }
+    Port { public_port: if tls { 443 } else { 80 }, ip: None, tls, certificates, listeners }
 }

@@ -31,7 +31,7 @@ fn any_tls_section_of_a_host_decides_its_redirect() {
         ("/", "", None, Some(ExceptChallenges)),
         ("/", "ssl-redirect=true", None, Some(ExceptChallenges)),
         ("/", "ssl-redirect=false", None, None),
-        ("/", "zeroscale.dev/guards=httpsRedirect: false", None, None),
+        ("/", "zeroscale.dev/guards=httpsRedirect: false", Some(Never), Some(Never)),
         ("/", "ssl-redirect=false\nforce-ssl-redirect=true", Some(Always), Some(Always)),
         ("/", "auth-url=http://a", None, Some(Always)),
         ("/", "auth-type=basic\nauth-secret=users\nssl-redirect=false", Some(Never), Some(Never)),

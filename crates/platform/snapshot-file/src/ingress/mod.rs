@@ -212,6 +212,7 @@ impl Ingress {
         }
         routes.extend(own_hosts::routes(&self.hosts, &listed, number, problems));
         Port {
+            ip: None,
             public_port: spec.public_port.as_ref().unwrap_or(&spec.port).0.get(),
             tls: spec.certificates.is_some(),
             certificates: Vec::new(),

@@ -12,24 +12,27 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-/// Its arguments are a filter for `ps`, and the engine's client. A line on standard input says that the engine has
-/// no request in progress that could still create the container. `kill` comes first, because Podman's `rm` waits
+/// Its arguments are a filter for `ps`, the seconds of grace, and the engine's client. Without a line on standard
+/// input, `zeroscale` has ended before it could stop the container. The line `last` says that the engine has no
+/// request in progress that could still create the container. `kill` comes first, because Podman's `rm` waits
 /// 10 s for an app that ignores SIGTERM.
 const SCRIPT: &str = r#"
 trap '' HUP INT TERM
-filter=$1
-shift
+filter=$1 grace=$2
+shift 2
 remove() {
     for pause in 0 0.1 0.4 1 2 4; do
         sleep "$pause"
         ids=$("$@" ps --all --quiet --filter "$filter") || continue
         [ -n "$ids" ] || return 0
+        [ -n "$order" ] || "$@" stop -t "$grace" $ids
         "$@" kill $ids
         "$@" rm --force $ids
     done
     return 1
 }
-read -r _ || { remove "$@"; sleep 2; }
+read -r order
+[ "$order" = last ] || { remove "$@"; sleep 2; }
 remove "$@"
 "#;
 
@@ -44,9 +47,9 @@ pub(super) struct Cleanup {
 
 impl Cleanup {
     /// The client gets the directory and the variables of `like`.
-    pub(super) fn start(client: &[OsString], filter: &str, like: &Spawn) -> io::Result<Cleanup> {
+    pub(super) fn start(client: &[OsString], filter: &str, grace: Duration, like: &Spawn) -> io::Result<Cleanup> {
         let mut command = Command::new("/bin/sh");
-        command.args(["-c", SCRIPT, "zeroscale-cleanup", filter]).args(client);
+        command.args(["-c", SCRIPT, "zeroscale-cleanup", filter, &grace.as_secs_f64().ceil().to_string()]).args(client);
         for name in SYSTEMD_VARIABLES {
             command.env_remove(name);
         }
@@ -68,10 +71,8 @@ impl Cleanup {
     /// Returns whether the container is gone. With `may_appear`, a second search follows the first.
     pub(super) async fn finish(self, may_appear: bool) -> bool {
         let Cleanup { pipe, succeeded } = self;
-        if let Some(mut pipe) = pipe
-            && !may_appear
-        {
-            let _ = pipe.write_all(b"\n");
+        if let Some(mut pipe) = pipe {
+            let _ = pipe.write_all(if may_appear { b"again\n" } else { b"last\n" });
         }
         matches!(timeout(TIMEOUT, succeeded).await, Ok(Ok(true)))
     }

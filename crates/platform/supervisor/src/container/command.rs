@@ -39,6 +39,32 @@ impl RunCommand {
     }
 }
 
+/// Why a command such as `docker run` would lose the app's files, or publish the app past Zeroscale. `ports` are the
+/// spellings of the pod's port.
+pub fn run_command_hazard(words: &[OsString], ports: &[&str]) -> Option<String> {
+    let options =
+        Vec::from_iter(words[RunCommand::parse(words)?.options_at..].iter().map(|word| word.to_string_lossy()));
+    // A value follows its flag as the next word, after `=`, or at once.
+    let mappings = options
+        .iter()
+        .map(|word| word.trim_start_matches("--publish").trim_start_matches("-p").trim_start_matches('='));
+    for mapping in mappings {
+        let mut parts = mapping.rsplitn(3, ':');
+        let inside = parts.next().unwrap_or_default();
+        let outside = parts.next().unwrap_or_default();
+        let is_open = matches!(parts.next(), None | Some("" | "0.0.0.0" | "[::]"));
+        if is_open && ports.contains(&outside) {
+            return Some(format!(
+                "`-p {mapping}` publishes the container to other machines, past zeroscale and its guards; \
+                 write `-p 127.0.0.1:{outside}:{inside}`"
+            ));
+        }
+    }
+    let is_disposable = options.iter().any(|word| word == "--rm" || word == "--rm=true");
+    let advice = "each sleep removes the container with its files; add --rm, and keep the app's data in a volume";
+    (!is_disposable).then(|| advice.to_owned())
+}
+
 fn is_one_of(program: &OsString, names: &[&str]) -> bool {
     Path::new(program).file_name().is_some_and(|name| names.iter().any(|known| name == *known))
 }
@@ -52,6 +78,21 @@ pub(crate) fn delegates_its_port(tree: &Tree) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_container_that_is_published_or_not_disposable_is_a_hazard() {
+        let hazard = |options: &str| {
+            let words = Vec::from_iter(format!("docker run {options} app").split(' ').map(OsString::from));
+            run_command_hazard(&words, &["{port}", "8000"]).unwrap_or_default()
+        };
+        for open in ["-p {port}:80", "-itp {port}:80", "-p{port}:80", "--publish={port}:80", "-p 0.0.0.0:8000:80"] {
+            assert!(hazard(&format!("--rm {open}")).contains("write `-p 127.0.0.1:"), "{open}");
+        }
+        for closed in ["-p 127.0.0.1:{port}:80", "-p [::1]:{port}:80", "-p 2222:22", "-e URL=http://a:{port}"] {
+            assert_eq!(hazard(&format!("--rm {closed}")), "");
+        }
+        assert!(hazard("-p 127.0.0.1:{port}:80").contains("add --rm"));
+    }
 
     fn parse(line: &str) -> Option<(String, String)> {
         let words: Vec<OsString> = line.split(' ').map(Into::into).collect();

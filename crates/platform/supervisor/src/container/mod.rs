@@ -13,6 +13,7 @@ pub mod existing;
 pub(super) mod run;
 
 pub use cgroup::ContainerCgroup;
+pub use command::run_command_hazard;
 
 use std::sync::{Arc, OnceLock};
 

@@ -7,7 +7,6 @@ use super::cleanup::Cleanup;
 use super::command::{RunCommand, delegates_its_port};
 use super::{ContainerCgroup, Located};
 use crate::exec::Exec;
-use crate::exposure::{self, Exposure};
 use crate::inspect::{self, Tree};
 use crate::reaper::{Process, Spawn};
 use parking_lot::Mutex;
@@ -18,7 +17,7 @@ use std::net::SocketAddr;
 use std::os::unix::ffi::OsStrExt;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::watch;
+use tokio::sync::{SetOnce, watch};
 use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 use tracing::warn;
@@ -43,6 +42,10 @@ pub(crate) struct Run {
     /// The client and the ID of a container that has been seen running.
     running: Mutex<Option<(Client, String)>>,
     is_ready: watch::Sender<bool>,
+    /// The pod's stop timeout.
+    grace: Duration,
+    /// Where other machines can reach the container's port that gets the requests.
+    pub(crate) published: SetOnce<SocketAddr>,
 }
 
 /// Runs subcommands of an engine's client.
@@ -61,7 +64,7 @@ struct Listed {
 
 impl Run {
     /// Adds the label to `spawn` if that is a `run` command.
-    pub(crate) fn prepare(spawn: &mut Spawn, exec: &Exec) -> io::Result<Run> {
+    pub(crate) fn prepare(spawn: &mut Spawn, exec: &Exec, grace: Duration) -> io::Result<Run> {
         let words = Vec::from_iter([&spawn.program].into_iter().chain(&spawn.args).cloned());
         let mut run = Run {
             pod: spawn.pod.clone(),
@@ -69,10 +72,12 @@ impl Run {
             cleanup: Mutex::default(),
             running: Mutex::default(),
             is_ready: watch::Sender::default(),
+            grace,
+            published: SetOnce::new(),
         };
         if let Some(RunCommand { client, options_at }) = RunCommand::parse(&words) {
             let label = format!("{LABEL}={}-{:08x}", spawn.pod, fastrand::u32(..));
-            run.cleanup = Mutex::new(Some(Cleanup::start(&client, &format!("label={label}"), spawn)?));
+            run.cleanup = Mutex::new(Some(Cleanup::start(&client, &format!("label={label}"), grace, spawn)?));
             spawn.args.insert(options_at - 1, format!("--label={label}").into());
             run.label = Some((Client { words: client, exec: exec.clone() }, label));
         }
@@ -82,6 +87,10 @@ impl Run {
     /// Whether the pod's command is `docker run` itself.
     pub(crate) fn is_command(&self) -> bool {
         self.label.is_some()
+    }
+
+    pub(crate) fn has_container(&self) -> bool {
+        self.cleanup.lock().is_some()
     }
 
     pub(crate) fn mark_ready(&self) {
@@ -101,7 +110,6 @@ impl Run {
         port: Option<u16>,
         exec: Arc<Exec>,
         located: Located,
-        exposure: Exposure,
     ) -> AbortOnDropHandle<()> {
         let run = self.clone();
         let started = process.started();
@@ -111,7 +119,7 @@ impl Run {
                 None => run.by_port(started.await, port, &exec).await,
             };
             let cgroup = match found {
-                Some(Ok((client, listed))) => run.take_over(client, listed, &exposure).await,
+                Some(Ok((client, listed))) => run.take_over(client, listed, port).await,
                 Some(Err(cause)) => Err(cause),
                 None => return,
             };
@@ -157,9 +165,10 @@ impl Run {
                 let client = Client { words: command.client, exec: exec.with_variables(engine_variables(pid)) };
                 let all = client.list(&[]).await.unwrap_or_default();
                 if let Some(listed) =
-                    all.into_iter().find(|listed| listed.published().any(|address| address.port() == port))
+                    all.into_iter().find(|listed| listed.published().any(|(address, _)| address.port() == port))
                 {
-                    let cleanup = Cleanup::start(&client.words, &format!("id={}", listed.id), client.exec.spawn());
+                    let cleanup =
+                        Cleanup::start(&client.words, &format!("id={}", listed.id), self.grace, client.exec.spawn());
                     return Some(cleanup.map_err(|error| error.to_string()).map(|cleanup| {
                         *self.cleanup.lock() = Some(cleanup);
                         (client, listed)
@@ -172,10 +181,10 @@ impl Run {
         }
     }
 
-    async fn take_over(&self, client: Client, listed: Listed, exposure: &Exposure) -> Result<ContainerCgroup, String> {
-        let open = listed.published().find(|address| !address.ip().is_loopback());
-        let advice = "publish it on 127.0.0.1, as in -p 127.0.0.1:{port}:8000";
-        exposure.set(open.map(|address| exposure::warning("the container", address, advice)));
+    async fn take_over(&self, client: Client, listed: Listed, port: Option<u16>) -> Result<ContainerCgroup, String> {
+        if let Some(address) = port.and_then(|port| listed.way_around(port)) {
+            let _ = self.published.set(address);
+        }
         *self.running.lock() = Some((client.clone(), listed.id.clone()));
         let pid = client.run(&["inspect", "--format", "{{.State.Pid}}", &listed.id], Duration::ZERO).await?;
         ContainerCgroup::find(&listed.id, pid.trim().parse().unwrap_or(0))
@@ -223,13 +232,20 @@ impl Client {
 }
 
 impl Listed {
-    /// The host's addresses that lead to its TCP ports.
-    fn published(&self) -> impl Iterator<Item = SocketAddr> {
+    /// The host's addresses that lead to its TCP ports, each with the port inside the container.
+    fn published(&self) -> impl Iterator<Item = (SocketAddr, &str)> {
         self.ports.split(',').filter_map(|mapping| {
-            let (address, _) = mapping.trim().strip_suffix("/tcp")?.split_once("->")?;
+            let (address, inside) = mapping.trim().strip_suffix("/tcp")?.split_once("->")?;
             let (ip, port) = address.rsplit_once(':')?;
-            Some(SocketAddr::new(ip.trim_matches(['[', ']']).parse().ok()?, port.parse().ok()?))
+            Some((SocketAddr::new(ip.trim_matches(['[', ']']).parse().ok()?, port.parse().ok()?), inside))
         })
+    }
+
+    /// An address off loopback that leads where the pod's `port` does.
+    fn way_around(&self, port: u16) -> Option<SocketAddr> {
+        let (_, served) = self.published().find(|(address, _)| address.port() == port)?;
+        let open = self.published().find(|(address, inside)| *inside == served && !address.ip().is_loopback());
+        open.map(|(address, _)| address)
     }
 }
 
@@ -251,7 +267,8 @@ mod tests {
     fn published_tcp_ports_are_read_in_each_clients_spelling() {
         let ports = "0.0.0.0:81->80/tcp, :::81->80/tcp, [::1]:82->80/tcp, 127.0.0.1:83->53/udp, 9000/tcp";
         let listed = Listed { id: String::new(), ports: ports.to_owned() };
-        let published = Vec::from_iter(listed.published().map(|address| address.to_string()));
+        let published = Vec::from_iter(listed.published().map(|(address, _)| address.to_string()));
         assert_eq!(published, ["0.0.0.0:81", "[::]:81", "[::1]:82"]);
+        assert_eq!([82, 84].map(|port| listed.way_around(port)), ["0.0.0.0:81".parse().ok(), None]);
     }
 }

@@ -3,9 +3,12 @@
 use super::protocol::{Event, Exit, ProcessId, Request, Spawn};
 use super::sweep::{Entry, ProcessTable, pod_of};
 use super::{SWEEP_LIMIT, spawn};
+use crate::stop_order::{self, Member};
 use runtime::host_limit::HostLimit;
+use rustix::fs::{Mode, OFlags};
 use rustix::process::{Pid, Signal, WaitOptions, WaitStatus, getpid, kill_process, kill_process_group, wait};
 use std::collections::{BTreeMap, HashSet};
+use std::os::fd::AsRawFd;
 use std::os::fd::OwnedFd;
 use std::process::ChildStdin;
 use std::time::{Duration, Instant};
@@ -16,6 +19,7 @@ pub(super) struct Children {
     by_id: BTreeMap<ProcessId, Child>,
     /// Events to send to `zeroscale`, in order; at most four per process.
     events: Vec<Event>,
+    held: Vec<OwnedFd>,
 }
 
 /// One process of a pod, with its descendants.
@@ -26,6 +30,10 @@ struct Child {
     /// The process group, whose ID stays valid while any member lives.
     group: Pid,
     stop_signal: Signal,
+    stop_limit: Duration,
+    member: Member,
+    /// Second read ends of its output. Without a reader, its next line after the end of `zeroscale` would kill it.
+    output: Vec<OwnedFd>,
     stop: Option<Stop>,
     /// The main process has ended unasked, and its descendants have not been looked for yet.
     has_just_ended: bool,
@@ -35,6 +43,7 @@ struct Child {
 
 /// The state of a stop in progress.
 struct Stop {
+    began: Instant,
     /// When SIGKILL is due.
     deadline: Instant,
     /// When to scan for remaining processes next.
@@ -44,15 +53,18 @@ struct Stop {
     signalled: HashSet<Pid>,
 }
 
-/// The first and the longest interval between scans.
+/// The first interval between scans, and the longest one in the first second of a stop.
 const PAUSE_FIRST: Duration = Duration::from_millis(1);
 const PAUSE_CAP: Duration = Duration::from_millis(50);
+/// The longest one later, because a stop may take hours.
+const LATE_PAUSE_CAP: Duration = Duration::from_secs(2);
 
 impl Children {
     pub(super) fn handle(&mut self, request: Request, fds: Vec<OwnedFd>, now: Instant) {
         match request {
             Request::Spawn(id, spawn) => self.spawn(id, spawn, fds),
             Request::Stop(id, grace) => self.stop(id, grace, now),
+            Request::Hold => self.held.extend(fds),
         }
     }
 
@@ -64,14 +76,20 @@ impl Children {
         let Ok([stdout, stderr]) = <[OwnedFd; 2]>::try_from(fds) else {
             return self.events.push(Event::Failed(id, "the reaper got no descriptors for the output".to_owned()));
         };
+        let flags = OFlags::RDONLY | OFlags::NONBLOCK | OFlags::CLOEXEC;
+        let reopen =
+            |pipe: &OwnedFd| rustix::fs::open(format!("/proc/self/fd/{}", pipe.as_raw_fd()), flags, Mode::empty());
+        let output = [&stdout, &stderr].into_iter().flat_map(reopen).collect();
         let event = match spawn::spawn(&spawn, stdout, stderr) {
             Ok((pid, _stdin)) => {
-                let stop_signal = Signal::from_named_raw(spawn.stop_signal).unwrap_or(Signal::TERM);
                 let child = Child {
+                    stop_signal: spawn.signal(),
                     pod: spawn.pod,
                     main: Some(pid),
                     group: pid,
-                    stop_signal,
+                    stop_limit: spawn.stop_limit,
+                    member: *spawn.member,
+                    output,
                     stop: None,
                     has_just_ended: false,
                     _stdin,
@@ -149,8 +167,9 @@ impl Children {
             self.events.push(Event::Swept(id, left));
             return;
         }
-        stop.next_scan = now + stop.pause;
-        stop.pause = (stop.pause * 2).min(PAUSE_CAP);
+        // A deadline does not wait for the end of a long pause.
+        stop.next_scan = (now + stop.pause).min(stop.deadline.max(now + PAUSE_FIRST));
+        stop.pause = (stop.pause * 2).min(((now - stop.began) / 20).clamp(PAUSE_CAP, LATE_PAUSE_CAP));
     }
 
     /// A pod's live processes: its main process and group, their descendants, and orphans with its
@@ -176,6 +195,28 @@ impl Children {
             Some(pod) => find(&|child| child.pod == pod).unwrap_or(Owner::Dead),
             None => Owner::Unknown,
         })
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.by_id.is_empty()
+    }
+
+    /// Stops the processes whose turn it is, after the end of `zeroscale`.
+    pub(super) fn stop_in_order(&mut self, now: Instant) {
+        let due = stop_order::due(&Vec::from_iter(self.by_id.values().map(|child| &child.member)));
+        let due =
+            self.by_id.iter().zip(due).filter(|(_, is_due)| *is_due).map(|((id, child), _)| (*id, child.stop_limit));
+        for (id, limit) in Vec::from_iter(due) {
+            self.stop(id, limit, now);
+        }
+    }
+
+    /// Drops what the processes have written since the end of `zeroscale`, and returns the pipes that are still open.
+    pub(super) fn discard_output(&mut self, buffer: &mut [u8]) -> Vec<&OwnedFd> {
+        for child in self.by_id.values_mut() {
+            child.output.retain(|pipe| rustix::io::read(pipe, &mut *buffer) != Ok(0));
+        }
+        self.by_id.values().flat_map(|child| &child.output).collect()
     }
 
     /// Kills all descendants of the reaper.
@@ -209,12 +250,14 @@ enum Owner {
 impl Child {
     fn stop_by(&mut self, deadline: Instant, now: Instant) {
         let stop = self.stop.get_or_insert_with(|| Stop {
+            began: now,
             deadline,
             next_scan: now,
             pause: PAUSE_FIRST,
             signalled: HashSet::new(),
         });
         stop.deadline = stop.deadline.min(deadline);
+        stop.next_scan = stop.next_scan.min(deadline);
     }
 
     fn scan_now(&mut self, now: Instant) {

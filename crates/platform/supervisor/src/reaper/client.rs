@@ -4,6 +4,7 @@ use super::protocol::{Exit, ProcessId, Spawn};
 use super::running::Running;
 use super::supervisor::Supervisor;
 use crate::config::ReaperCommand;
+use model::revision::NO_LIMIT;
 use runtime::host_limit::HostLimit;
 use rustix::process::{WaitOptions, getpid, set_child_subreaper, wait};
 use std::io;
@@ -140,6 +141,18 @@ impl Process {
         let limit = grace.saturating_add(super::SWEEP_LIMIT).saturating_add(SLACK);
         let swept = self.status.wait_for(|status| status.swept);
         let _ = tokio::time::timeout(limit, swept).await;
+    }
+
+    /// Like [`Process::stop`], with a grace that lasts until `patience` ends. Returns whether it came to that.
+    pub(crate) async fn stop_until(&mut self, patience: impl Future<Output = ()>) -> bool {
+        let has_run_out = tokio::select! {
+            () = self.stop(NO_LIMIT) => false,
+            () = patience => true,
+        };
+        if has_run_out {
+            self.stop(Duration::ZERO).await;
+        }
+        has_run_out
     }
 }
 

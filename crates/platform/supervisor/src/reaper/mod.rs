@@ -2,13 +2,13 @@
 //! outlives `zeroscale`.
 //!
 //! It is the pods' parent and a child subreaper, so it adopts processes that daemonize. When
-//! its socket to `zeroscale` closes, even through SIGKILL, it kills every process group and
-//! descendant, then exits. If the reaper itself is killed, the parent-death signal kills its
-//! direct children. `zeroscale`, also a subreaper, kills the rest and starts another reaper.
+//! its socket to `zeroscale` closes, even through SIGKILL, it stops the pods as a shutdown would, kills what is
+//! left, and exits. If the reaper itself is killed, the parent-death signal asks its direct children to stop.
+//! `zeroscale`, also a subreaper, kills the rest and starts another reaper.
 //!
 //! Two limits: an orphan that has cleared its environment cannot be attributed to a pod, so it
-//! is killed with the last pod. A process that called `setsid` survives if the reaper and
-//! `zeroscale` are killed at the same instant.
+//! is killed with the last pod. If the reaper and `zeroscale` are killed at the same instant, whatever
+//! outlives that stop signal survives.
 
 mod children;
 mod client;
@@ -20,6 +20,7 @@ mod spawn;
 mod supervisor;
 mod sweep;
 
+pub use running::kill_pods;
 pub use serve::serve;
 
 pub(super) use client::{End, Launch, Process, Reaper, start};

@@ -1,12 +1,14 @@
 //! Messages between `zeroscale` and the reaper: one per datagram on a Unix socket pair. Both ends are the same
 //! executable, so the encoding may change.
 
+use crate::stop_order::Member;
 use runtime::host_limit::HostLimit;
 use rustix::io::{Result, retry_on_intr};
 use rustix::net::{
     RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer, SendAncillaryMessage, SendFlags,
     recvmsg, sendmsg,
 };
+use rustix::process::Signal;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::ffi::OsString;
@@ -16,7 +18,7 @@ use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::time::Duration;
 
 /// The longest message in bytes. The kernel's default socket buffer holds 208 KiB.
-pub(crate) const MESSAGE_LIMIT: usize = 128 << 10;
+pub(crate) const MESSAGE_LIMIT: usize = 160 << 10;
 
 /// Identifies one process of a pod, and is never reused.
 pub(super) type ProcessId = u64;
@@ -28,6 +30,8 @@ pub(super) enum Request {
     Spawn(ProcessId, Spawn),
     /// Sends the stop signal, and SIGKILL after the grace period. A zero period skips the stop signal.
     Stop(ProcessId, Duration),
+    /// The reaper keeps the attached descriptor open until it exits.
+    Hold,
 }
 
 /// How a process is started.
@@ -47,6 +51,15 @@ pub(crate) struct Spawn {
     pub(crate) keep_stdin_open: bool,
     /// The number of the signal that asks the process to stop.
     pub(crate) stop_signal: i32,
+    /// If `zeroscale` ends first, the process gets this much time after its stop signal, and these decide when that is.
+    pub(crate) stop_limit: Duration,
+    pub(crate) member: Box<Member>,
+}
+
+impl Spawn {
+    pub(super) fn signal(&self) -> Signal {
+        Signal::from_named_raw(self.stop_signal).unwrap_or(Signal::TERM)
+    }
 }
 
 /// From the reaper to `zeroscale`.
@@ -127,6 +140,8 @@ mod tests {
     #[test]
     fn messages_round_trip_and_truncated_ones_are_rejected() {
         let spawn = Spawn {
+            member: Box::default(),
+            stop_limit: Duration::from_secs(90),
             pod: "web-1".into(),
             program: "sh".into(),
             args: vec!["-c".into(), OsString::from_vec(vec![0xff, b'x'])],
@@ -165,7 +180,6 @@ mod tests {
 
     #[test]
     fn the_numbers_of_the_stop_signals_are_this_systems() {
-        use rustix::process::Signal;
         let signals = [Signal::TERM, Signal::INT, Signal::QUIT, Signal::HUP, Signal::USR1, Signal::USR2, Signal::WINCH];
         for (name, signal) in ["TERM", "INT", "QUIT", "HUP", "USR1", "USR2", "WINCH"].into_iter().zip(signals) {
             assert_eq!(name.parse::<StopSignal>().unwrap().number(), signal.as_raw(), "{name}");

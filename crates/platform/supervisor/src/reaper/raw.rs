@@ -8,16 +8,22 @@ use std::os::unix::process::CommandExt;
 use std::process::Command;
 use std::sync::Arc;
 
-/// Makes the child of `command` die with `parent`, the calling process, sets its soft limit of file
+/// Makes the child of `command` get `signal` when `parent`, the caller, dies, sets its soft limit of file
 /// descriptors (the hard one stays), and adds it to the cgroup whose `cgroup.procs` is `members`.
-pub(super) fn bind_to_parent(command: &mut Command, parent: Pid, soft_nofile: Option<u64>, members: Option<OwnedFd>) {
+pub(super) fn bind_to_parent(
+    command: &mut Command,
+    parent: Pid,
+    signal: Signal,
+    soft_nofile: Option<u64>,
+    members: Option<OwnedFd>,
+) {
     let limit = soft_nofile.map(|soft| {
         let hard = getrlimit(Resource::Nofile).maximum;
         let current = hard.map_or(soft, |hard| soft.min(hard));
         Rlimit { current: Some(current), maximum: hard }
     });
     let in_child = move || {
-        set_parent_process_death_signal(Some(Signal::KILL))?;
+        set_parent_process_death_signal(Some(signal))?;
         if getppid() != Some(parent) {
             // The parent died before the death signal was set, so the signal will never come.
             return Err(io::Error::from(rustix::io::Errno::SRCH));

@@ -12,7 +12,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Runs the reaper until its socket closes, then kills all descendants of this process. Call it
+/// Runs the reaper until its socket closes, then stops all descendants of this process. Call it
 /// before starting any thread, in a process started by [`crate::config::ReaperCommand`]. The socket
 /// is its standard input.
 ///
@@ -40,6 +40,7 @@ fn run() -> io::Result<()> {
     set_child_subreaper(Some(getpid()))?;
     let mut children = Children::default();
     let outcome = event_loop(&mut children, &socket, &wake);
+    stop_all(&mut children, &wake);
     children.kill_all();
     outcome
 }
@@ -68,6 +69,24 @@ fn event_loop(children: &mut Children, socket: &OwnedFd, wake: &OwnedFd) -> io::
             }
             Err(Errno::INTR | Errno::AGAIN) => {}
             Err(error) => return Err(error.into()),
+        }
+    }
+}
+
+/// Gives each pod that `zeroscale` has left behind its stop signal and its time, in the order of a shutdown.
+fn stop_all(children: &mut Children, wake: &OwnedFd) {
+    let mut buffer = vec![0; 64 << 10];
+    while !children.is_empty() {
+        let now = Instant::now();
+        children.reap(now);
+        children.stop_in_order(now);
+        let idle = children.advance(now);
+        // A process that has gone may have been the last that another waited for.
+        if children.take_events().is_empty() {
+            let open = children.discard_output(&mut buffer).into_iter().chain([wake]);
+            let mut fds = Vec::from_iter(open.map(|fd| PollFd::new(fd, PollFlags::IN)));
+            let _ = poll(&mut fds, idle.and_then(|idle| Timespec::try_from(idle).ok()).as_ref());
+            let _ = rustix::io::read(wake, &mut [0; 8]);
         }
     }
 }

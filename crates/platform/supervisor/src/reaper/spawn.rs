@@ -31,7 +31,7 @@ pub(super) fn spawn(spawn: &Spawn, stdout: OwnedFd, stderr: OwnedFd) -> io::Resu
         .cgroup
         .as_ref()
         .and_then(|cgroup| File::options().write(true).open(Path::new(cgroup).join("cgroup.procs")).ok());
-    raw::bind_to_parent(&mut command, getpid(), spawn.soft_nofile, members.map(OwnedFd::from));
+    raw::bind_to_parent(&mut command, getpid(), spawn.signal(), spawn.soft_nofile, members.map(OwnedFd::from));
     // Dropping the child neither kills nor reaps it; `Children` does both.
     let child = command.spawn()?;
     Ok((Pid::from_child(&child), child.stdin))

@@ -45,13 +45,15 @@ impl Supervisor {
         loop {
             let since = Instant::now();
             let reason = self.exchange(running.socket()).await;
+            let alive = self.statuses.values().filter(|status| status.borrow().end.is_none());
+            let orphans = alive.filter_map(|status| status.borrow().pid).collect();
             self.mark_lost();
-            running.finish().await;
+            running.finish(orphans).await;
             self.mark_swept();
             if matches!(reason, Disconnect::Done) {
                 return;
             }
-            warn!("the reaper was lost and its pods were killed; starting another one");
+            warn!("the reaper was lost and its pods were stopped; starting another one");
             losses = if since.elapsed() >= BACKOFF.reset_after { 0 } else { losses + 1 };
             running = match self.restart(losses).await {
                 Some(running) => running,

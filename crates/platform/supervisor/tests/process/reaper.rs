@@ -220,7 +220,7 @@ async fn nothing_outlives_a_killed_zeroscale() {
 fn nothing_outlives_a_dropped_runtime() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let (pids, dir) = runtime.block_on(async {
-        let harness = Harness::start(apps::python(WITH_DAEMON));
+        let harness = Harness::with(apps::python(WITH_DAEMON), brief);
         harness.want(1).await;
         harness.until_ready(1).await;
         ([harness.pid_in("pid").await, harness.pid_in("daemon").await], harness.dir)

@@ -71,7 +71,7 @@ async fn a_spawn_failure_reports_its_cause() {
     let harness = Harness::start(command(&["true", &long]));
     harness.want(1).await;
     let text = start_failure(&harness).await.text;
-    assert!(text.contains("more than 131072"), "{text}");
+    assert!(text.contains("more than 163840"), "{text}");
     harness.end().await;
 }
 

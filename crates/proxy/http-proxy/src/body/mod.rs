@@ -12,7 +12,6 @@ pub mod transfer;
 pub mod upload;
 
 use crate::admission::memory;
-use crate::body::incoming::Incoming;
 use crate::body::meter::{Ended, Meter, Metered};
 use crate::body::replay::{ReplayBody, View};
 use crate::body::upload::Watched;
@@ -200,16 +199,6 @@ impl Body {
 
     pub fn full(bytes: Bytes) -> Body {
         Body::of(Kind::Full(Some(bytes)))
-    }
-
-    /// True for a body that an HTTP/2 client is still sending.
-    pub fn is_arriving_by_http2(&self) -> bool {
-        let incoming = match &self.kind {
-            Kind::Upload(upload) => &upload.incoming,
-            Kind::Replay(view) => return view.is_arriving_by_http2(),
-            Kind::Empty | Kind::Full(_) | Kind::Unsized(_) | Kind::Upstream(_) => return false,
-        };
-        matches!(incoming, Incoming::Http2(body) if body.is_arriving())
     }
 
     /// A request body that may be sent again.

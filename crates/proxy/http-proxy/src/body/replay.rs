@@ -333,10 +333,6 @@ impl View {
         self.done || (state.ended && state.next >= state.frames.len() && state.trailers.is_none())
     }
 
-    pub(crate) fn is_arriving_by_http2(&self) -> bool {
-        self.kept.shared.lock().source.as_ref().is_some_and(Body::is_arriving_by_http2)
-    }
-
     pub(crate) fn size_hint(&self) -> SizeHint {
         self.kept.shared.lock().hint
     }

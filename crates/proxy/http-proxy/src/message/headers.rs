@@ -97,12 +97,14 @@ pub enum NamePeer {
     Always,
     /// Only if no trusted proxy has named a client, so that the app cannot tell that the hop is there.
     IfFirst,
+    /// The peer is a proxy whose headers pass as they are.
+    Never,
 }
 
 /// Appends the peer to `X-Forwarded-For`, as one line.
 pub fn add_peer(fields: &mut Fields, peer: IpAddr, naming: NamePeer) {
     let peer = AddressText::of(peer);
-    if !fields.has(Name::XForwardedFor) {
+    if !fields.has(Name::XForwardedFor) && naming != NamePeer::Never {
         fields.append(Name::XForwardedFor, peer.as_bytes());
     } else if naming == NamePeer::Always {
         // Bytes that are no text cannot be an address list, so such a line is dropped.

@@ -71,7 +71,7 @@ reason_codes! {
     /// No route leads to a backend for this request.
     ///
     /// With 404, no host or rule matches. Under `up`, the host must be one of a service's `hosts`, or `NAME.localhost`
-    /// for a client on this machine.
+    /// for a program of the user who runs Zeroscale.
     ///
     /// With 421, the host belongs to another Gateway listener or certificate than the name in the TLS handshake. With
     /// 500, a rule matches, but its backend does not exist or may not be used.
@@ -362,7 +362,8 @@ reason_codes! {
     /// The client's address is not allowed.
     ///
     /// The route's `allow` and `deny` lists are compared with the connection's peer. Behind a trusted proxy, they are
-    /// compared with the last address in `X-Forwarded-For` that is not a trusted proxy.
+    /// compared with the last address in `X-Forwarded-For` that is not a trusted proxy. On one machine, they refuse an
+    /// unlisted local proxy and other users' programs, whose clients are unknown.
     ///
     /// Retry: no
     ///
@@ -541,8 +542,8 @@ reason_codes! {
     ViewersFull = "viewers_full", Dashboard, SERVICE_UNAVAILABLE, KEEPS_HTTP_STATUS, NO_RETRY, "";
     /// The request may not use this port, which is for the services on this machine.
     ///
-    /// No guard applies to internal ports, so they refuse what a web page can send. A service's `NAME_URL` refuses a
-    /// `Host` that has its port and a name other than `localhost`, `*.localhost`, a loopback address,
+    /// No guard applies to internal ports, so they refuse what a web page can send. A service's `ZEROSCALE_URL_NAME`
+    /// refuses a `Host` that has its port and a name other than `localhost`, `*.localhost`, a loopback address,
     /// `host.docker.internal` or `host.containers.internal`. If the service has guards, it also refuses a browser's
     /// request from another origin.
     ///
@@ -552,8 +553,8 @@ reason_codes! {
     /// Retry: no
     ///
     /// Remedy: Let pages call the service at `NAME.localhost` or at one of its `hosts`. An app that passes a visitor's
-    /// request on to a `NAME_URL` must keep the visitor's `Host`, or keep `X-Forwarded-For`, or leave out `Origin` and
-    /// `Sec-Fetch-Site`. See docs/machine/security.md.
+    /// request on to a `ZEROSCALE_URL_NAME` must keep the visitor's `Host`, or keep `X-Forwarded-For`, or leave out
+    /// `Origin` and `Sec-Fetch-Site`. See docs/machine/security.md.
     InternalPort = "internal_port", Refusal, FORBIDDEN, KEEPS_HTTP_STATUS, NO_RETRY,
         "this port is internal, and takes no requests from web pages";
     /// A gRPC or Connect stream has lost its connection to the app.

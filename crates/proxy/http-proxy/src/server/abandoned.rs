@@ -3,13 +3,17 @@
 //! Many apps do not watch their sockets. If the request's slot were freed at once, they would get more work than their
 //! limit, and never catch up.
 
+use crate::body::Body;
 use crate::client::delivery::{Awaited, Delivery};
+use crate::protocol::h1::{self, Connection};
 use crate::server::worker::Worker;
+use http::{Method, StatusCode};
 use model::moment::Moment;
 use parking_lot::Mutex;
 use policy::admission::abandoned::{HOLDS_WITHOUT_LIMIT_MAX, ResponseTimes};
 use runtime::clock;
 use runtime::net::fds::Room;
+use std::future::poll_fn;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
@@ -126,34 +130,87 @@ pub struct Call<'a> {
 }
 
 impl Awaited {
-    /// Half-closes the connection, which an app that watches it cannot tell from a close. What `keep` returns is then
-    /// kept until the app sends anything, closes, or responds to a later request, or until the hold's time is up.
+    /// Whether the upstream is known to lack a part of the request.
+    pub fn is_incomplete(&self) -> bool {
+        self.0.as_ref().is_some_and(|connection| !connection.is_sent())
+    }
+
+    /// Goes on with the call as if its client were still there. The future returns the status of the response, unless
+    /// the call fails or lasts until `deadline`. `None` if the call has no HTTP/1 connection, or its time is up.
     #[cold]
-    pub fn abandon<K: Send + 'static>(&mut self, worker: &Worker, call: Call<'_>, keep: impl FnOnce() -> K) {
-        let Some(connection) = self.0.take() else { return };
+    pub fn finish(
+        &mut self,
+        worker: &Worker,
+        deadline: Instant,
+    ) -> Option<impl Future<Output = Option<StatusCode>> + use<>> {
+        let connection = self.0.take_if(|_| deadline > Instant::now())?;
+        Some(late_response(connection, worker, deadline))
+    }
+
+    /// Half-closes the connection, which an app that watches it cannot tell from a close. What `keep` returns is then
+    /// kept until the app responds, closes, or responds to a later request, or until the hold's time is up.
+    ///
+    /// With `outlasts_hold`, the connection is watched until the call's deadline. `ended` gets the status of the
+    /// response, if one was seen.
+    #[cold]
+    pub fn abandon<K: Send + 'static>(
+        &mut self,
+        worker: &Worker,
+        call: Call<'_>,
+        keep: impl FnOnce() -> K,
+        outlasts_hold: bool,
+        ended: impl FnOnce(Option<StatusCode>) + Send + 'static,
+    ) {
         let now = Instant::now();
-        if worker.fds().room() != Room::Free || call.deadline <= now {
-            return;
+        let may_watch = worker.fds().room() == Room::Free && call.deadline > now;
+        let Some(mut connection) = self.0.take().filter(|_| may_watch) else { return ended(None) };
+        let hold = call.pod.begin_hold(call.has_limit, clock::at(now));
+        if (hold.is_none() && !outlasts_hold) || !connection.half_close() {
+            return ended(None);
         }
-        let Some((longest, overtaken)) = call.pod.begin_hold(call.has_limit, clock::at(now)) else { return };
-        let Some(socket) = connection.half_close() else { return };
-        let kept = (keep(), worker.fds().take(1));
-        let timeout = worker.wheel().sleep_until(call.deadline.min(now + longest));
+        let hold = hold.map(|(longest, overtaken)| (keep(), worker.wheel().sleep_until(now + longest), overtaken));
+        let response = late_response(connection, worker, call.deadline);
         let pod = call.pod.clone();
         let sent = call.sent;
         worker.spawn(async move {
-            let mut first = [0];
-            let has_responded = tokio::select! {
-                peeked = socket.peek(&mut first) => matches!(peeked, Ok(1..)),
-                _ = overtaken => false,
-                () = timeout => false,
-            };
-            if has_responded {
-                pod.record_response(sent, clock::now(), true);
+            let mut response = Box::pin(response);
+            if let Some((kept, timeout, overtaken)) = hold {
+                tokio::select! {
+                    // An app that finds out by writing has its close before it gets the next request.
+                    status = &mut response => {
+                        status.inspect(|_| pod.record_response(sent, clock::now(), true));
+                        return ended(status);
+                    }
+                    _ = overtaken => {}
+                    () = timeout => {}
+                }
+                if !outlasts_hold {
+                    drop(response);
+                    return ended(None);
+                }
+                drop(kept);
             }
-            // An app that finds out by writing needs the close before it gets the next request.
-            drop(socket);
-            drop(kept);
+            ended(response.await);
         });
+    }
+}
+
+/// Waits for the head of a response that nobody reads, and then closes the connection.
+fn late_response(
+    mut connection: Connection<Body>,
+    worker: &Worker,
+    deadline: Instant,
+) -> impl Future<Output = Option<StatusCode>> + use<> {
+    let fd = worker.fds().take(1);
+    let timeout = worker.wheel().sleep_until(deadline);
+    async move {
+        // Only the status is read, so the method makes no difference.
+        let mut call = h1::Call::sent(Method::GET);
+        let responded = tokio::select! {
+            responded = poll_fn(|cx| connection.poll_response(&mut call, &mut |_| {}, cx)) => responded.ok(),
+            () = timeout => None,
+        };
+        drop((connection, fd));
+        responded.map(|responded| responded.head.status())
     }
 }

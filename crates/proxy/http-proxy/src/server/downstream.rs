@@ -26,6 +26,7 @@ pub struct Downstream {
     /// A PROXY protocol header has said that the client used TLS.
     pub(crate) had_tls_at_balancer: bool,
     local: Option<SocketAddr>,
+    user: OnceLock<User>,
     /// Requests in progress.
     requests: AtomicU32,
     /// All requests so far.
@@ -61,6 +62,7 @@ impl Downstream {
         tls: bool,
     ) -> Downstream {
         Downstream {
+            user: OnceLock::new(),
             peer,
             worker,
             fds_scarce,
@@ -242,13 +244,41 @@ impl Downstream {
     /// Makes system calls.
     pub fn socket_of_own_user(&self) -> Option<u32> {
         let (inode, user) = self.worker.sockets().identify(self.peer, self.local?)?;
-        (user == rustix::process::geteuid().as_raw()).then_some(inode)
+        is_own_user(user).then_some(inode)
+    }
+
+    /// Whose program a peer on this machine is. The first call makes system calls.
+    pub fn user(&self) -> User {
+        *self.user.get_or_init(|| {
+            let Some(local) = self.local else { return User::Other };
+            match self.worker.sockets().identify(self.peer, local) {
+                Some((_, user)) if is_own_user(user) => User::Own,
+                None if self.worker.sockets().guess_of_local(self.peer, local) == Guess::Unknown => User::Unknown,
+                _ => User::Other,
+            }
+        })
     }
 
     /// Asks the kernel whether a client on this machine has closed its socket.
     pub(crate) fn guess(&self, _: DisconnectHint) -> Guess {
         self.local.map_or(Guess::Unknown, |local| self.worker.sockets().guess(self.peer, local))
     }
+}
+
+/// Whose program a peer on this machine is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum User {
+    Own,
+    /// Another user's, or one that has closed its socket.
+    Other,
+    /// The kernel does not say.
+    Unknown,
+}
+
+/// Whether this process runs as `user`, or `user` has started it with sudo.
+fn is_own_user(user: u32) -> bool {
+    let own = rustix::process::geteuid();
+    user == own.as_raw() || own.is_root() && std::env::var("SUDO_UID").is_ok_and(|id| id.parse() == Ok(user))
 }
 
 /// Counts a request until its response has ended.

@@ -135,8 +135,8 @@ impl GuardsSpec {
             deny: at("deny", self.deny.filter(|list| !list.0.is_empty()).as_ref().map(Ranges::new).transpose())?,
             https_redirect: match self.https_redirect {
                 Some(Text(Switch(true))) => Some(HttpsRedirect::Always),
-                Some(Text(Switch(false))) if self.basic_auth.is_some() => Some(HttpsRedirect::Never),
-                _ => None,
+                Some(Text(Switch(false))) => Some(HttpsRedirect::Never),
+                None => None,
             },
             rate_limits: Vec::from_iter(self.rate_limit.map(RateSpec::resolve).transpose()?),
             max_connections: self.max_connections.map(|count| count.0.get()),

@@ -15,8 +15,8 @@ fn in_script(command: Vec<OsString>) -> Vec<OsString> {
 }
 
 pub(super) async fn no_request_is_lost_and_no_container_outlives_its_pod(engine: Engine) {
-    // Without --rm, a container that stayed would keep the next from having its name.
-    let named = run_command(engine, "--name app -p 127.0.0.1:{port}:8000");
+    // A container that stayed would keep the next from having its name.
+    let named = run_command(engine, "--rm --name app -p 127.0.0.1:{port}:8000");
     let scripted = in_script(run_command(engine, "--rm -p 127.0.0.1:{port}:8000"));
     for command in [named, scripted] {
         let instance = Instance::start("--name web --stop-timeout 1s", &command).await.unwrap();
@@ -39,7 +39,7 @@ pub(super) async fn no_request_is_lost_and_no_container_outlives_its_pod(engine:
 }
 
 pub(super) async fn a_start_that_is_cut_short_leaves_nothing_and_others_are_untouched(engine: Engine) {
-    let never_listens = format!("{} run -p 127.0.0.1:{{port}}:8000 localhost/base:1 sleep 1000", engine.0);
+    let never_listens = format!("{} run --rm -p 127.0.0.1:{{port}}:8000 localhost/base:1 sleep 1000", engine.0);
     let never_listens = Vec::from_iter(never_listens.split(' ').map(OsString::from));
     let instance = Instance::start("--start-timeout 3s --stop-timeout 1s", &never_listens).await.unwrap();
     assert_eq!(post(instance.address, "web", "/").await.reason(), Some("start_timeout"));
@@ -47,13 +47,20 @@ pub(super) async fn a_start_that_is_cut_short_leaves_nothing_and_others_are_unto
     instance.ended().await.unwrap();
     assert_eq!(engine.names("--all "), [""; 0]);
 
+    // Only the engine shows what a script publishes.
+    let instance =
+        Instance::start("--stop-timeout 1s", &in_script(run_command(engine, "--rm -p {port}:8000"))).await.unwrap();
+    post(instance.address, "web", "/").await;
+    crate::support::until_logged(&instance, "past zeroscale and its guards").await;
+    instance.signal(Signal::TERM).unwrap();
+    instance.ended().await.unwrap();
+
     // Under Podman, the pod's command starts the DNS server that the other container goes on to need.
     engine.run("network create shared");
-    let command = run_command(engine, "--rm --network shared -p {port}:8000");
+    let command = run_command(engine, "--rm --network shared -p 127.0.0.1:{port}:8000");
     let instance = Instance::start("--name web --stop-timeout 1s", &command).await.unwrap();
     assert_eq!(page(&instance, "web").await, "hello");
     engine.run("run --detach --name other --cap-add NET_RAW --network shared --network-alias neighbour localhost/base:1 sleep 1000");
-    crate::support::until_logged(&instance, "other machines can reach the container at").await;
     output(&instance, "sleep web").await;
     instance.signal(Signal::TERM).unwrap();
     instance.ended().await.unwrap();

@@ -91,7 +91,7 @@ pub(super) async fn what_goes_wrong_is_named_and_passes(engine: Engine) {
     };
     assert!(check("odd").await.contains("there is no container engine at"));
     std::os::unix::fs::symlink(&socket, &link).unwrap();
-    assert!(check("od").await.contains("its projects are odd. Run `docker compose create`"));
+    assert!(check("od").await.contains("its projects are odd. Run `docker compose up -d`"));
 
     let instance = project.up(&format!("--engine {}", link.display())).await;
     until_logged(&instance, "odd/web: it publishes port 18000, which bypasses zeroscale").await;

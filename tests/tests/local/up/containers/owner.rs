@@ -32,6 +32,7 @@ pub(super) async fn what_the_owner_does_wins(engine: Engine) {
     a_stop_a_pause_and_a_command_are_not_undone(engine).await;
     an_update_keeps_its_order_and_its_requests().await;
     trouble_stays_with_its_project(engine).await;
+    no_step_of_compose_is_left_out(engine).await;
 }
 
 async fn others_are_left_as_they_were_found(engine: Engine) {
@@ -216,4 +217,31 @@ async fn trouble_stays_with_its_project(engine: Engine) {
     until_status_has(&instance, "good-new").await;
     engine.restart(Signal::KILL).await;
     assert_eq!([page(&instance, "good-web").await, page(&instance, "good-new").await], ["web", "new"]);
+}
+
+async fn no_step_of_compose_is_left_out(engine: Engine) {
+    let services = json!({
+        "filed": app("filed", "cat /settings >>/lab/notes;", json!({"configs": [{"source": "own", "target": "/settings"}]})),
+        "hooked": app("hooked", "", json!({"pre_stop": [{"command": ["sh", "-c", "echo saved >>/lab/notes"]}]})),
+    });
+    let configs = json!({"own": {"content": "configured\n"}});
+    let project =
+        Project::create("steps", &json!({"services": services, "configs": configs}).to_string().replace('$', "$$"));
+    let checked = run_to_end(&["check", "--compose", "steps"]).await.unwrap().stderr;
+    assert!(checked.contains("copies its `configs`") && checked.contains("runs its `pre_stop`"), "{checked}");
+
+    let instance = project.up("--sleep-after 1s").await;
+    assert!(post(instance.address, "filed", "/").await.text.contains("run `docker compose up -d`"));
+    assert_eq!(project.count("filed start"), 0);
+    project.compose("up -d");
+    wait_for("it has its file", async || project.count("configured") == 1).await.unwrap();
+    until_stopped(engine, "steps-filed-1").await;
+    wait_for("it wakes", async || post(instance.address, "filed", "/cgi-bin/page").await.is_good()).await.unwrap();
+    assert_eq!(project.count("configured"), 2);
+
+    instance.signal(Signal::TERM).unwrap();
+    instance.ended().await.unwrap();
+    assert!(is_running(engine, "steps-hooked-1"));
+    project.compose("stop");
+    assert_eq!(project.count("saved"), 1);
 }

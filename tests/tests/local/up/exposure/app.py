@@ -9,7 +9,7 @@ NAME = os.environ["K_SERVICE"]
 
 def call(way, sibling, headers):
     if way == "url":
-        connection = http.client.HTTPConnection(os.environ[f"{sibling.upper()}_URL"].removeprefix("http://"))
+        connection = http.client.HTTPConnection(os.environ[f"ZEROSCALE_URL_{sibling.upper()}"].removeprefix("http://"))
     else:
         connection = http.client.HTTPConnection(headers["x-main"])
         headers = {"host": f"{sibling}.localhost"}

@@ -67,13 +67,40 @@ async fn nginx_does_not_make_a_visitor_a_client_on_this_machine() {
         let as_ab = format!("--http1.0 -H Host:admin.localhost http://{LOOPBACK}:{MAIN_PORT}");
         assert_eq!(curl(LOOPBACK, &as_ab).await, "page:admin\n200");
         for _ in 0..3 {
-            assert_eq!(get(STRANGER, 82, "staff.example").await.ends_with("403"), is_listed);
+            assert!(get(STRANGER, 82, "staff.example").await.ends_with("403"));
+            assert_eq!(get(LOOPBACK, 82, "staff.example").await.ends_with("200"), is_listed);
         }
-        until_logged(&instance, "list it in the service's `hosts`").await;
+        until_logged(&instance, "list that name in its `hosts`").await;
         instance.signal(rustix::process::Signal::TERM).unwrap();
         let log = instance.ended().await.unwrap().stderr;
         assert_eq!(log.matches("refused a request for admin.localhost").count(), 1, "{log}");
-        assert_eq!(log.matches("admit all its clients").count(), usize::from(!is_listed), "{log}");
+        assert_eq!(log.matches("whose client is unknown").count(), usize::from(!is_listed), "{log}");
+    }
+}
+
+#[tokio::test]
+async fn plain_http_is_redirected_for_the_hosts_that_a_certificate_names() {
+    let Some(_network) = network::enter() else { return };
+    let file = apps(
+        "apps:\n  shop: {APP, hosts: 'shop.example, a.wild.example, a.b.wild.example, other.example'}\n  \
+         both: {APP, hosts: both.example, guards: {https-redirect: false}}\n\
+         ingress: {listeners: [{port: 8443, certificates: [{certificate: crt, key: key}]}]}",
+    );
+    let names = ["shop.example", "*.wild.example", "both.example"].map(str::to_owned);
+    let pair = rcgen::generate_simple_self_signed(names).unwrap();
+    std::fs::write(file.folder.path().join("crt"), pair.cert.pem()).unwrap();
+    std::fs::write(file.folder.path().join("key"), pair.signing_key.serialize_pem()).unwrap();
+    let _instance = up(&file, "").await;
+    for (host, path, status) in [
+        ("shop.example", PAGE, 308),
+        ("a.wild.example", PAGE, 308),
+        ("shop.example", "/.well-known/acme-challenge/x", 200),
+        ("a.b.wild.example", PAGE, 200),
+        ("other.example", PAGE, 200),
+        ("both.example", PAGE, 200),
+    ] {
+        let response = send(STRANGER, (OWN, MAIN_PORT), path, &format!("host: {host}")).await.unwrap();
+        assert_eq!(response.status, status, "{host}{path}");
     }
 }
 
@@ -228,7 +255,7 @@ fn a_mistake_beside_a_secret_does_not_quote_it() {
 #[tokio::test]
 async fn a_file_that_is_gone_or_is_something_else_unpublishes_nothing() {
     let Some(_network) = network::enter() else { return };
-    let file = apps("apps:\n  shop: {APP, hosts: shop.example, port: 9001}");
+    let file = apps("apps:\n  shop: {APP, hosts: shop.example, port: ':9001'}");
     let instance = up(&file, "").await;
     for (text, error) in [("", "it is empty"), ("{ not YAML", "invalid YAML"), ("some: thing", "must be Service")] {
         file.save(text);

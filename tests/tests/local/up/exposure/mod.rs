@@ -204,6 +204,7 @@ impl Trial {
             let edited = version.app(app.name).cloned().unwrap_or_default();
             app.hosts.retain(|host| edited.hosts.contains(host));
             app.port = app.port.and(edited.port);
+            app.is_port_public &= edited.is_port_public;
         }
     }
 

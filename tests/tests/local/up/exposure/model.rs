@@ -29,6 +29,8 @@ pub(super) struct App {
     pub(super) has_tag: bool,
     pub(super) hosts: Vec<String>,
     pub(super) port: Option<u16>,
+    /// `port` is on all addresses, and not on loopback alone.
+    pub(super) is_port_public: bool,
     /// The access checks count however they are written.
     pub(super) needs_password: bool,
     pub(super) allow: Option<Vec<Ipv4Addr>>,
@@ -51,8 +53,10 @@ impl App {
     }
 
     fn admits(&self, setup: Setup, request: &Request) -> bool {
-        let address = if request.is_proxied && !setup.trusts_proxy { LOOPBACK } else { request.client };
+        let address = request.client;
+        let is_unknown = request.is_proxied && !setup.trusts_proxy;
         (request.has_password || !self.needs_password)
+            && !(is_unknown && (self.allow.is_some() || self.deny.is_some()))
             && self.allow.as_ref().is_none_or(|allow| allow.contains(&address))
             && self.deny != Some(address)
     }
@@ -86,14 +90,20 @@ pub(super) fn destination(
     latest: &Version,
     request: &Request,
 ) -> Option<&'static str> {
-    let can_connect = setup.bound != LOOPBACK || request.is_proxied || request.client == LOOPBACK;
+    let is_on_loopback = request.is_proxied || request.client == LOOPBACK;
+    let can_connect = setup.bound != LOOPBACK || is_on_loopback || !is_shared(request.port);
     let is_open = request.port != SECOND_PORT || accepted.has_second_listener && latest.has_second_listener;
     let is_here = request.client == LOOPBACK || request.client == setup.bound;
     let is_local = is_here && (!request.is_proxied || setup.trusts_proxy);
     let may_reach = |app: &&App| {
         let edited = latest.app(app.name);
         let is_published = app.is_published_at(request) && edited.is_some_and(|app| app.is_published_at(request));
-        (is_published || is_local && app.has_local_name(request))
+        // Clients on this machine connect to `setup.bound`.
+        let is_port_open = match app.is_port_public {
+            true => edited.is_some_and(|app| app.is_port_public),
+            false => is_on_loopback && setup.bound != OWN,
+        };
+        (is_published && (is_shared(request.port) || is_port_open) || is_local && app.has_local_name(request))
             && app.admits(setup, request)
             && edited.is_none_or(|app| app.admits(setup, request))
     };

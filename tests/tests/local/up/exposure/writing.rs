@@ -45,6 +45,7 @@ pub(super) fn app(name: &'static str, random: &mut Rng) -> App {
         has_tag,
         hosts,
         port: random.bool().then(|| port_of(name)),
+        is_port_public: random.bool(),
         needs_password: random.bool(),
         allow: (random.u8(..4) == 0).then(|| random.choice(allowed).unwrap()),
         deny: (random.u8(..5) == 0).then_some(STRANGER),
@@ -109,7 +110,7 @@ fn short(app: &App, is_wrong: bool, random: &mut Rng) -> Value {
         keys["hosts"] = json!(app.hosts);
     }
     if let Some(port) = app.port {
-        keys["port"] = json!(port);
+        keys["port"] = if app.is_port_public { json!(format!(":{port}")) } else { json!(port) };
     }
     let guards = guards(app, "users");
     let mut document = json!({});
@@ -176,7 +177,8 @@ fn knative(app: &App, round: usize, is_wrong: bool, random: &mut Rng) -> Vec<Val
 fn addresses(app: &App) -> Map<String, Value> {
     let mut keys = Map::new();
     keys.extend((!app.hosts.is_empty()).then(|| ("zeroscale.dev/hosts".to_owned(), app.hosts.join(", ").into())));
-    keys.extend(app.port.map(|port| ("zeroscale.dev/port".to_owned(), port.to_string().into())));
+    let address = if app.is_port_public { "0.0.0.0:" } else { "" };
+    keys.extend(app.port.map(|port| ("zeroscale.dev/port".to_owned(), format!("{address}{port}").into())));
     keys
 }
 

@@ -9,7 +9,8 @@ use std::collections::{HashSet, VecDeque};
 pub enum State {
     /// The node has no pods, and keeps no dependency running.
     Asleep,
-    /// The node has no demand of its own, but still has a pod. It keeps only the dependencies that it awaits.
+    /// The node has no demand of its own, but still has a pod. It keeps its direct dependencies, to which it may
+    /// still save. The members of a cycle stop together, unless one awaits the other.
     HasPods,
     /// The node dozes. It keeps all its dependencies, which may doze too.
     Dozing,
@@ -55,6 +56,8 @@ pub struct Graph {
     /// The edges that leave each node.
     edges: Vec<Vec<Edge>>,
     is_dependency: Vec<bool>,
+    /// Nodes on a common cycle of any edges have the same label.
+    cycles: Vec<Option<usize>>,
 }
 
 impl Graph {
@@ -67,7 +70,8 @@ impl Graph {
         for edge in edges.iter().flatten() {
             is_dependency[edge.to] = true;
         }
-        Graph { edges, is_dependency }
+        let graph = Graph { edges, is_dependency, cycles: Vec::new() };
+        Graph { cycles: graph.components(|_| true), ..graph }
     }
 
     /// Whether an edge leads to the node.
@@ -92,7 +96,7 @@ impl Graph {
             keepers.push(first_source.map(|node| Keeper { node, state: states[node] }));
         }
         for node in nodes_in(State::HasPods, states) {
-            for dependency in self.awaited(node) {
+            for dependency in self.along(node, |edge| edge.is_awaited || self.cycles[edge.to] != self.cycles[node]) {
                 keepers[dependency].get_or_insert(Keeper { node, state: State::HasPods });
             }
         }
@@ -136,32 +140,33 @@ impl Graph {
     /// Returns the awaited edges that form cycles, each as its dependant and its dependency. The nodes of such a cycle
     /// would wait for each other forever.
     pub fn deadlocks(&self) -> HashSet<(usize, usize)> {
-        let components = self.components();
-        self.awaited_edges().filter(|(from, to)| components[*from] == components[*to]).collect()
+        let is_awaited = |edge: &Edge| edge.is_awaited;
+        let components = self.components(is_awaited);
+        self.pairs(is_awaited).filter(|(from, to)| components[*from] == components[*to]).collect()
     }
 
-    /// Labels each node with its strongly connected component of awaited edges, by Kosaraju's algorithm.
-    fn components(&self) -> Vec<Option<usize>> {
-        let mut awaited_by = vec![Vec::new(); self.edges.len()];
-        for (from, to) in self.awaited_edges() {
-            awaited_by[to].push(from);
+    /// Labels each node with its strongly connected component of the edges that `count`, by Kosaraju's algorithm.
+    fn components(&self, count: fn(&Edge) -> bool) -> Vec<Option<usize>> {
+        let mut needed_by = vec![Vec::new(); self.edges.len()];
+        for (from, to) in self.pairs(count) {
+            needed_by[to].push(from);
         }
         // In reverse post-order, a root's component is the unlabelled nodes that it reaches over reversed edges.
         let mut components = vec![None; self.edges.len()];
-        for root in self.post_order().into_iter().rev() {
+        for root in self.post_order(count).into_iter().rev() {
             let mut stack = vec![root];
             while let Some(node) = stack.pop() {
                 if components[node].is_none() {
                     components[node] = Some(root);
-                    stack.extend(&awaited_by[node]);
+                    stack.extend(&needed_by[node]);
                 }
             }
         }
         components
     }
 
-    /// Returns all nodes in the order in which a depth-first search along the awaited edges finishes them.
-    fn post_order(&self) -> Vec<usize> {
+    /// Returns all nodes in the order in which a depth-first search along the edges that `count` finishes them.
+    fn post_order(&self, count: fn(&Edge) -> bool) -> Vec<usize> {
         let mut is_visited = vec![false; self.edges.len()];
         let mut order = Vec::new();
         for root in 0..self.edges.len() {
@@ -169,11 +174,11 @@ impl Graph {
                 continue;
             }
             is_visited[root] = true;
-            let mut stack = vec![(root, self.awaited(root))];
+            let mut stack = vec![(root, self.along(root, count))];
             while let Some((node, dependencies)) = stack.last_mut() {
                 if let Some(next) = dependencies.find(|next| !is_visited[*next]) {
                     is_visited[next] = true;
-                    stack.push((next, self.awaited(next)));
+                    stack.push((next, self.along(next, count)));
                 } else {
                     order.push(*node);
                     stack.pop();
@@ -183,14 +188,14 @@ impl Graph {
         order
     }
 
-    /// Returns the dependencies that `node` awaits.
-    fn awaited(&self, node: usize) -> impl Iterator<Item = usize> {
-        self.edges[node].iter().filter(|edge| edge.is_awaited).map(|edge| edge.to)
+    /// Returns the dependencies of `node` along the edges that `count`.
+    fn along(&self, node: usize, count: impl Fn(&Edge) -> bool) -> impl Iterator<Item = usize> {
+        self.edges[node].iter().filter(move |edge| count(edge)).map(|edge| edge.to)
     }
 
-    /// Returns every awaited edge as its dependant and its dependency.
-    fn awaited_edges(&self) -> impl Iterator<Item = (usize, usize)> {
-        (0..self.edges.len()).flat_map(|from| self.awaited(from).map(move |to| (from, to)))
+    /// Returns each edge that counts as its dependant and its dependency.
+    fn pairs(&self, count: fn(&Edge) -> bool) -> impl Iterator<Item = (usize, usize)> {
+        (0..self.edges.len()).flat_map(move |from| self.along(from, count).map(move |to| (from, to)))
     }
 }
 

@@ -36,7 +36,9 @@ fn the_walks_agree_with_a_table_of_all_paths() {
         for (node, keeper) in graph.keepers(&states).into_iter().enumerate() {
             let keeps = |other: usize| match states[other] {
                 State::Active | State::Dozing => other != node && reaches[other][node],
-                State::HasPods => edges[other].contains(&Edge { to: node, is_awaited: true }),
+                State::HasPods => {
+                    edges[other].iter().any(|edge| edge.to == node && (edge.is_awaited || !reaches[node][other]))
+                }
                 State::Asleep => false,
             };
             let keeps_as = |state: &State| (0..count).any(|other| states[other] == *state && keeps(other));

@@ -46,6 +46,7 @@ pub(crate) fn command(words: &[&str]) -> Vec<OsString> {
 
 fn reaper() -> ReaperCommand {
     ReaperCommand {
+        locks: Vec::new(),
         program: PathBuf::from(env!("CARGO_BIN_EXE_supervisor-host")),
         args: vec!["__guard".into()],
         soft_nofile: None,

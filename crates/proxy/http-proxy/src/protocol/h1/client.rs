@@ -181,11 +181,16 @@ where
         inbox.ended && socket.is_plaintext() && unread::is_proven(socket.tcp(), out.sent, write_error).await
     }
 
-    /// Ends our side of the connection. `None` if the response has begun, or under TLS.
-    pub(crate) fn half_close(self) -> Option<TcpStream> {
-        let Wire { socket: Socket::Plain(socket), inbox, .. } = *self.0 else { return None };
-        (inbox.bytes.is_empty() && rustix::net::shutdown(&socket, rustix::net::Shutdown::Write).is_ok())
-            .then_some(socket)
+    /// Ends our side of the connection, and sends no more of the body. Fails under TLS.
+    pub(crate) fn half_close(&mut self) -> bool {
+        self.0.feed = None;
+        let Socket::Plain(socket) = &self.0.socket else { return false };
+        rustix::net::shutdown(socket, rustix::net::Shutdown::Write).is_ok()
+    }
+
+    /// True once all of the request has been written.
+    pub(crate) fn is_sent(&self) -> bool {
+        self.0.is_sent()
     }
 
     /// Releases the buffers before the connection goes idle.

@@ -35,11 +35,6 @@ impl Incoming {
         self.stream.as_ref()?.progress()
     }
 
-    /// True until the body's end has been received, whether or not it has been read.
-    pub(crate) fn is_arriving(&self) -> bool {
-        !self.ended && self.stream.as_ref().is_some_and(Receiving::is_arriving)
-    }
-
     /// Takes a body that has arrived with its head.
     pub(crate) fn take_arrived(&mut self) -> Option<Bytes> {
         if self.ended || self.expects_continue {

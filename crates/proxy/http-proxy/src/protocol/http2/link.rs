@@ -145,11 +145,6 @@ impl Receiving {
         self.link.0.lock().receive_progress(self.key)
     }
 
-    /// True until the message's end has been received.
-    pub(super) fn is_arriving(&self) -> bool {
-        self.link.0.lock().is_arriving(self.key)
-    }
-
     /// True if the message has been read to its end.
     pub(super) fn is_read(&self) -> bool {
         self.link.0.lock().is_read(self.key)

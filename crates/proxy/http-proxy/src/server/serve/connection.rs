@@ -68,7 +68,7 @@ pub(super) fn dispatch<S: PortService>(socket: OwnedFd, peer: SocketAddr, worker
         HostLimit::Descriptors.report();
     }
     // The local address serves only to look up a client on this machine.
-    let is_local = peer.ip().to_canonical().is_loopback();
+    let is_local = peer.ip().to_canonical().is_loopback() || served.local.is_some_and(|own| own.ip() == peer.ip());
     let local = if is_local { served.local.or_else(|| stream.local_addr().ok()) } else { None };
     let downstream = Downstream::new(peer, local, worker.clone(), fds_scarce, served.tls.is_some());
     downstream.set_timeouts(served.client_timeouts);

@@ -134,11 +134,6 @@ impl Connection {
         Poll::Pending
     }
 
-    /// True until the message's end has been received.
-    pub(in crate::protocol::http2) fn is_arriving(&mut self, key: Key) -> bool {
-        !self.stream(key).got_end
-    }
-
     /// True if the message has been read to its end.
     pub(in crate::protocol::http2) fn is_read(&mut self, key: Key) -> bool {
         self.stream(key).is_read()
