@@ -137,6 +137,8 @@ impl Children {
             for id in due {
                 self.scan(id, &table, now);
             }
+            // A scan counts a zombie as gone, so none may be left when `Swept` is sent.
+            self.reap(now);
         }
         let next = self.by_id.values().filter_map(Child::next).min();
         next.map(|next| next.saturating_duration_since(now))
