@@ -11,10 +11,9 @@ mod on_kubernetes;
 mod startup;
 mod wiring;
 
-use activator::Links;
 use activator::env::Settings;
 use activator::stats::websocket::Reach;
-use activator::{Activator, Sockets};
+use activator::{Activator, Links, Sockets};
 use http_proxy::server::worker::Workers;
 use model::duration;
 use model::service::Holding;

@@ -21,7 +21,8 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 pub use crate::latency::Percentiles;
-pub use {last_request::LastRequest, responses::Recent};
+pub use last_request::LastRequest;
+pub use responses::Recent;
 
 /// A revision's failures of one kind are logged at most this often.
 const LOG_EVERY: Duration = Duration::from_secs(10);

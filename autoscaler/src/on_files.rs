@@ -2,12 +2,11 @@
 
 use crate::settings::Settings;
 use crate::{Running, admin, flags, open};
-use autoscaler::Autoscaler;
-use autoscaler::Links;
 use autoscaler::stats::forward::{self, Owners};
 use autoscaler::stats::grpc::intake::Intake;
 use autoscaler::stats::websocket::Sinks;
 use autoscaler::stats::{grpc, scrape, websocket};
+use autoscaler::{Autoscaler, Links};
 use http_proxy::server::side;
 use metrics_exporter_prometheus::PrometheusHandle;
 use runtime::net::fds::Budget;

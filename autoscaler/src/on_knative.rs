@@ -5,10 +5,9 @@
 
 use crate::settings::Settings;
 use crate::{Running, admin, flags, on_files, open, transports};
-use autoscaler::Autoscaler;
-use autoscaler::Links;
 use autoscaler::stats::forward::{Owner, Owners};
 use autoscaler::stats::{scrape, websocket};
+use autoscaler::{Autoscaler, Links};
 use http_proxy::server::side;
 use knative::config::MeshConfig;
 use kube_api::names::DIAGNOSTICS_PORT;

@@ -5,10 +5,9 @@
 
 use crate::settings::Settings;
 use crate::{Running, admin, flags, open};
-use autoscaler::Links;
 use autoscaler::stats::grpc::intake::Intake;
 use autoscaler::stats::grpc::{self, Access};
-use autoscaler::{AFTER_ANSWERS, Autoscaler, Config};
+use autoscaler::{AFTER_ANSWERS, Autoscaler, Config, Links};
 use kube_api::names::{DIAGNOSTICS_PORT, WEBHOOK_PORT};
 use kube_checks::config::Config as ControllerConfig;
 use kube_controller::controller;

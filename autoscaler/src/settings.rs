@@ -17,8 +17,7 @@ use runtime::config::errors::ConfigErrors;
 use runtime::config::flags::{BIND, LISTEN, ListenIp, METRICS_LISTEN, read_listen};
 use runtime::telemetry::Format;
 use std::ffi::OsString;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 

@@ -4,10 +4,9 @@
 //! It uses only our own clients, because a build machine has no others.
 
 use crate::clients::{BROWSER_HEADERS, Work};
-use crate::crowd;
 use crate::load::{self, Pace};
 use crate::peers::{self, Features, Peer, Setup};
-use crate::session;
+use crate::{crowd, session};
 use anyhow::{Context, bail, ensure};
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
 use std::io::{self, BufRead, BufReader, Read, Write};

@@ -10,8 +10,7 @@ use model::service::{Routes, ServiceSpec};
 use model::settings::{ALL, Given, LEARN_CAPACITY, MAX_SCALE, Platform, Setting, TARGET, UTILIZATION, usual_max_scale};
 use std::net::SocketAddr;
 use std::time::Duration;
-use supervisor::config::App;
-use supervisor::config::Form;
+use supervisor::config::{App, Form};
 
 /// Longest service name: a revision's and a pod's are made from it and must
 /// stay within the 63 bytes of a DNS label.

@@ -3,8 +3,7 @@
 use crate::EXIT_USAGE;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use input::printable;
-use simulator::InputError;
-use simulator::{Input, Plan};
+use simulator::{Input, InputError, Plan};
 use std::cell::Cell;
 use std::io::{ErrorKind, Write};
 use std::path::PathBuf;

@@ -179,8 +179,7 @@ fn skip(tag: u32, kind: WireType, bytes: &mut &[u8]) -> Result<(), DecodeError> 
 mod tests {
     use super::*;
     use crate::report::Batch;
-    use crate::stats::Stat;
-    use crate::stats::{WireStatMessage, WireStatMessages};
+    use crate::stats::{Stat, WireStatMessage, WireStatMessages};
     use crate::{decode, encode};
 
     const MOST: usize = 1 << 16;

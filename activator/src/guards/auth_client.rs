@@ -2,8 +2,7 @@
 
 use crate::config::AuthServers;
 use bytes::Bytes;
-use http::header::AUTHORIZATION;
-use http::header::{CONNECTION, HeaderValue};
+use http::header::{AUTHORIZATION, CONNECTION, HeaderValue};
 use http::{Request, Response};
 use http_body_util::Empty;
 use http_proxy::message::login;

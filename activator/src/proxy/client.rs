@@ -6,11 +6,10 @@
 use super::context::Session;
 use crate::Scope;
 use crate::traffic::last_request::Sample;
-use http_proxy::message::browser;
 use http_proxy::message::head::bare_host;
-use http_proxy::message::headers;
 use http_proxy::message::name::Name;
 use http_proxy::message::request::RequestHead;
+use http_proxy::message::{browser, headers};
 use http_proxy::server::downstream::{Downstream, User};
 use routes::rule::Audience;
 use std::net::IpAddr;

@@ -1,9 +1,8 @@
 //! Phase 1: remove untrusted headers, respond to probes, and start telemetry.
 
-use super::client;
 use super::context::{InboundRequest, Session};
 use super::probes::Probe;
-use super::{memory, reject, respond};
+use super::{client, memory, reject, respond};
 use crate::Activator;
 use http::header::{CONTENT_TYPE, HeaderValue};
 use http::{Method, Response, StatusCode, Version};
@@ -23,10 +22,8 @@ use http_proxy::message::upgrade::decline_http2;
 use http_proxy::message::{grpc_status, headers, scrape};
 use http_proxy::server::downstream::Downstream;
 use http_proxy::server::refusal::Refusal;
-use request_telemetry::Arrival;
-use request_telemetry::RequestTelemetry;
-use std::sync::Arc;
-use std::sync::LazyLock;
+use request_telemetry::{Arrival, RequestTelemetry};
+use std::sync::{Arc, LazyLock};
 use tokio::time::Instant;
 
 /// It keeps the forwarding headers, and removes the internal ones.

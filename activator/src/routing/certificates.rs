@@ -5,9 +5,8 @@
 
 use super::hosts::{HostMap, Names};
 use routes::{Certificate, Host};
-use runtime::tls::CertifiedKey;
-use runtime::tls::pem;
 use runtime::tls::pem::dns_names;
+use runtime::tls::{CertifiedKey, pem};
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::Arc;

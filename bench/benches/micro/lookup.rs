@@ -1,9 +1,8 @@
 //! The revision that a request is for, in an activator that has taken in a
 //! snapshot of many.
 
-use activator::Links;
 use activator::config::{AuthServers, Config};
-use activator::{Activator, Sockets};
+use activator::{Activator, Links, Sockets};
 use criterion::Criterion;
 use http_proxy::message::trust::Trust;
 use http_proxy::server::worker::{Worker, Workers};

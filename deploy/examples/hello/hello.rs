@@ -2,11 +2,10 @@
 //!
 //! It listens on `HOST` (127.0.0.1) and `PORT` (8080), and responds with `GREETING`. `/slow` takes one second.
 
-use std::env;
 use std::io::{self, BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
-use std::thread;
 use std::time::Duration;
+use std::{env, thread};
 
 fn main() -> io::Result<()> {
     let address = format!("{}:{}", variable("HOST", "127.0.0.1"), variable("PORT", "8080"));

@@ -3,15 +3,13 @@
 //!
 //! The files may be out of reach, so nothing depends on them, and their errors are Compose's to report.
 
-use super::container::Steps;
-use super::container::{Condition, Container, Declared};
+use super::container::{Condition, Container, Declared, Steps};
 use super::inspect;
 use input::dialect::Dialect;
 use input::error::Errors;
 use input::field::Field;
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::SystemTime;

@@ -16,10 +16,8 @@ use model::settings::{
 };
 use policy::scaling::doze;
 use std::path::Path;
-use supervisor::config::Form;
-use supervisor::config::{App, Check, Probing};
-use supervisor::container::is_run_command;
-use supervisor::container::run_command_hazard;
+use supervisor::config::{App, Check, Form, Probing};
+use supervisor::container::{is_run_command, run_command_hazard};
 
 /// Resolves the flags of a service that scales on requests alone.
 ///

@@ -2,11 +2,9 @@
 
 use super::flags::{MEMORY_MIN, MetricFlag, RunFlags, Target};
 use crate::instance::flags::CompatFlag;
-use crate::signals::file;
 use crate::signals::scaled_object::Bounds;
-use crate::signals::{CPU_PERCENT, Signals, mebibytes};
-use model::settings::MIN_SCALE;
-use model::settings::usual_max_scale;
+use crate::signals::{CPU_PERCENT, Signals, file, mebibytes};
+use model::settings::{MIN_SCALE, usual_max_scale};
 use policy::hpa::{Quantities, Resource, ResourceTarget};
 use policy::signal::Requests;
 use std::time::Duration;

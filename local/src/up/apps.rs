@@ -1,15 +1,12 @@
 //! Reads the short form: an entry of the `apps` mapping.
 
 use super::annotations::{NEEDS, Own, PORT};
-use super::flat;
 use super::mistakes::{self, Places};
-use super::name;
-use super::needs;
 use super::probe::Probe;
-use super::script;
 use super::service::{self, Context, Draft, Service};
 use super::template::{self, Template};
 use super::yaml::{self, Field};
+use super::{flat, name, needs, script};
 use crate::settings::NAME_MAX;
 use std::path::{Path, PathBuf};
 

@@ -1,9 +1,8 @@
 //! Finds what is valid in a template, but will most likely keep its app from starting on this machine.
 
-use super::script;
 use super::template::Template;
-use super::urls;
 use super::yaml::Field;
+use super::{script, urls};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::ffi::OsStr;

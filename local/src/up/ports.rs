@@ -11,8 +11,7 @@ use super::{revision, urls};
 use crate::instance::sockets::Sockets;
 use activator::Activator;
 use routes::config::{Listener, Port, RouteConfig};
-use routes::guards::Guards;
-use routes::guards::HttpsRedirect;
+use routes::guards::{Guards, HttpsRedirect};
 use routes::rule::{Audience, Route, Rule};
 use routes::{Backend, Filters, Host, Target};
 use runtime::host_limit::HostLimit;
@@ -22,8 +21,7 @@ use status::Share;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::io::ErrorKind;
-use std::net::IpAddr;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 /// Removed services whose internal port stays open.

@@ -12,16 +12,14 @@ use crate::settings::{
 use crate::signals::{self, Signals};
 use knative::annotations::{algorithm, keys, metric, without_cluster};
 use model::compat::Compat;
-use model::revision::Metric;
-use model::revision::{Aggregation, RevisionId};
+use model::revision::{Aggregation, Metric, RevisionId};
 use model::service::{Protocol, ServiceSpec};
 use model::settings::{self, Given, Platform, Problem, sleep_after};
 use policy::hpa::{Quantities, Resource, ResourceTarget};
 use policy::scaling::{capacity, doze};
 use policy::signal::Requests;
 use std::time::Duration;
-use supervisor::config::Form;
-use supervisor::config::{App, Probing, Startup};
+use supervisor::config::{App, Form, Probing, Startup};
 use supervisor::container::existing::Container;
 
 /// Whether a service may run several times without a number of pods among its settings. The format of a Knative

@@ -5,8 +5,7 @@ use super::ledger::{Ledger, Traffic};
 use super::manifest::Manifest;
 use super::name::{Name, label};
 use super::revision;
-use super::yaml::{self, Field};
-use super::yaml::{Blame, Errors};
+use super::yaml::{self, Blame, Errors, Field};
 use std::collections::BTreeSet;
 
 /// As many as a rule of the ingress has backends.

@@ -21,8 +21,7 @@ use runtime::telemetry::log_writer::{self, LogWriter};
 use std::fs::OpenOptions;
 use std::sync::Arc;
 
-pub(crate) use config::KEYS;
-pub(crate) use config::Level;
+pub(crate) use config::{KEYS, Level};
 
 const LOGGER: &str = "queueproxy";
 /// The logger's name if the configuration is invalid.

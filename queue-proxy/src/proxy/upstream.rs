@@ -1,11 +1,10 @@
 //! Phase 4: send the request to the app and wait for the response head.
 
 use super::abandon::{self, AppCall, Kind};
-use super::app_exit;
 use super::context::RequestContext;
 use super::receive::{self, InboundRequest};
 use super::reject::Rejection;
-use super::version;
+use super::{app_exit, version};
 use crate::dismiss;
 use http_body::Body as _;
 use http_proxy::body::Body;

@@ -4,7 +4,8 @@ use super::{PlatformFiles, Process, SidecarProcess, Variables, snapshot_text, te
 use model::service::Path;
 use snapshot_file::orders::read_orders;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
+use std::sync::atomic::Ordering::SeqCst;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 

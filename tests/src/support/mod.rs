@@ -31,4 +31,11 @@ pub mod testapp;
 pub mod websocket;
 pub mod wire;
 
-pub use {app::*, client::*, counter::*, files::*, launch::*, poll::*, process::*, server::*};
+pub use app::*;
+pub use client::*;
+pub use counter::*;
+pub use files::*;
+pub use launch::*;
+pub use poll::*;
+pub use process::*;
+pub use server::*;

@@ -1,7 +1,6 @@
 //! KEDA's external scaler, called by Python's grpcio, with a real activator that holds requests.
 
-use autoscaler::Links;
-use autoscaler::{Autoscaler, Config, keda};
+use autoscaler::{Autoscaler, Config, Links, keda};
 use model::service::Order;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use runtime::shutdown::Shutdown;

@@ -1,8 +1,7 @@
 //! Scraped and pushed pod stats.
 
-use autoscaler::Links;
 use autoscaler::stats::scrape::{self, Settings};
-use autoscaler::{Autoscaler, Config};
+use autoscaler::{Autoscaler, Config, Links};
 use model::compat::Compat;
 use model::revision::{Aggregation, Bounds, ScaleSpec, Timeouts, WindowSpec};
 use model::service::{Order, Path, Pod, ServiceSpec, ServiceView, Snapshot};

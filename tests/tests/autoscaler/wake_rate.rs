@@ -1,7 +1,6 @@
 //! Scaling from zero on the requests-per-second metric.
 
-use autoscaler::Links;
-use autoscaler::{Autoscaler, Config};
+use autoscaler::{Autoscaler, Config, Links};
 use model::revision::Metric;
 use model::service::{Order, Snapshot};
 use model::stat::StatBatch;

@@ -3,7 +3,8 @@
 use crate::setup::{Setup, Way};
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::SeqCst;
 use tests::support::wire::channel::WEB;
 use tests::support::wire::{h1, h2c};
 use tests::support::*;

@@ -1,7 +1,8 @@
 //! Requests that the app did not process.
 
 use crate::support::{Client, Peer, Proxies, payload};
-use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::SeqCst;
 use tests::support::wire::dual::{self, Reply};
 use tests::support::wire::frames::{END_STREAM, frame, kind};
 use tests::support::wire::h1::Conn;

@@ -3,9 +3,8 @@
 //!
 //! An explanation of a past time has no [`Why::inputs`], so its block leaves out what only the inputs can tell.
 
-use super::lead;
 use super::time::format_local;
-use super::{Change, Changes, Decision, Explanation, Inputs, Limit, Load, Setting, Why, Window};
+use super::{Change, Changes, Decision, Explanation, Inputs, Limit, Load, Setting, Why, Window, lead};
 use crate::diagnostics::signals::{SignalsReport, describe_inputs};
 use crate::diagnostics::text::{self, Calculation, Rows, number, pods};
 use jiff::tz::TimeZone;

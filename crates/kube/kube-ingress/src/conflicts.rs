@@ -1,16 +1,14 @@
 //! The problems that show only between objects.
 
-use crate::Placement;
 use crate::canary::Pairing;
 use crate::defaults::Defaults;
 use crate::hosts::Hosts;
 use crate::id::{Id, Kind};
-use crate::{ListenerId, Options, Problem, Reason, Translation};
+use crate::{ListenerId, Options, Placement, Problem, Reason, Translation};
 use kube_api::cache::Key;
 use routes::PathMatch;
 use routes::overlap::{Overlap, Placed, overlaps, unserved_auth_paths};
-use routes::rule::Match;
-use routes::rule::Rule;
+use routes::rule::{Match, Rule};
 use std::collections::HashMap;
 
 type Found = HashMap<Id, Vec<Problem>>;

@@ -1,8 +1,7 @@
 //! Stops a pod: waits for its requests to finish, closes its sidecar, then sends the stop signal and
 //! SIGKILL.
 
-use crate::config::App;
-use crate::config::RunningSidecar;
+use crate::config::{App, RunningSidecar};
 use crate::launch::Launched;
 use crate::pod::PodTask;
 use crate::workload::Patience;

@@ -2,13 +2,12 @@
 //! takes a port before the app binds it, or connects to itself.
 
 use runtime::net::peer::listener;
-use std::fs;
-use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::ops::Range;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{self as unix, UnixDatagram};
 use std::time::Duration;
+use std::{fs, io};
 use tokio::time::{Instant, sleep};
 
 /// A port that is reserved for one pod until this is dropped.

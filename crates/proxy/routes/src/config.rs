@@ -7,8 +7,7 @@ use model::revision::RevisionId;
 use model::service::Protocol;
 use std::collections::BTreeMap;
 use std::fmt;
-use std::net::IpAddr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 /// Everything that the activator routes by. A platform publishes it after the

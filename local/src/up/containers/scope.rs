@@ -1,7 +1,6 @@
 //! Decides which containers get no pod, because no request through us would wake them or because others reach them.
 
-use crate::compose::container::Phase;
-use crate::compose::container::{Container, Declared, Restart};
+use crate::compose::container::{Container, Declared, Phase, Restart};
 use std::fmt;
 
 /// Ports of SSH, databases and caches. Apps publish them on the side, or for a developer's tools.

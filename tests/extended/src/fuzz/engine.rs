@@ -6,10 +6,9 @@ use super::mutate::{LONGEST, mutate};
 use ::tests::support::draw::Draw;
 use std::any::Any;
 use std::collections::HashSet;
-use std::fmt;
-use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
+use std::{fmt, fs};
 
 /// One input may take this long. So much that a busy machine cannot reach it,
 /// and so little that no reader of 4 KiB has an excuse.

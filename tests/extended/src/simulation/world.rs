@@ -5,12 +5,13 @@
 //! pods in `platform`, stats and decisions in `control`, disturbances in
 //! `disturb`, the end in `ending`.
 
+use super::clients::Client;
 use super::fault::{Fault, Seam};
+use super::platform::Pod;
 use super::scaler::Scaler;
 use super::setup::{Micros, SECOND, Setup};
 use super::shadow::{RequestId, Shadow};
 use super::trace::Trace;
-use super::{clients::Client, platform::Pod};
 use model::moment::Moment;
 use model::service::Path;
 use policy::admission::admit::{Admission, PodKey, Ticket};

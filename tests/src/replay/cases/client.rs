@@ -4,9 +4,8 @@
 //! an answer that was there before the connection was reset is not lost.
 
 use super::case::Tls;
-use super::latin;
-use super::tls;
 use super::wire::{Body, Head};
+use super::{latin, tls};
 use crate::support::TIMEOUT;
 use serde_json::{Map, Value, json};
 use std::io;

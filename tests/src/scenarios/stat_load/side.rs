@@ -3,10 +3,9 @@
 
 use crate::support::*;
 use anyhow::{Context, Result};
-use autoscaler::Links;
 use autoscaler::stats::grpc::intake::Intake;
 use autoscaler::stats::grpc::{self, Access, Limits};
-use autoscaler::{Autoscaler, Config, Tick};
+use autoscaler::{Autoscaler, Config, Links, Tick};
 use model::service::Snapshot;
 use runtime::shutdown::Shutdown;
 use runtime::telemetry::stats;

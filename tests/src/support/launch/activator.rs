@@ -1,9 +1,8 @@
 //! Starts an activator.
 
 use crate::support::{ANY_PORT, PlatformFiles, Process, TIMEOUT, Variables, binaries, closed_address, fixtures};
-use activator::Links;
 use activator::config::{AuthServers, Config};
-use activator::{Activator, Sockets};
+use activator::{Activator, Links, Sockets};
 use http_proxy::message::trust::Trust;
 use http_proxy::server::worker::{Worker, Workers};
 use model::service::{

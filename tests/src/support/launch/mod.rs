@@ -19,4 +19,8 @@ mod chain;
 mod isolated;
 mod sidecar;
 
-pub use self::{activator::*, autoscaler::*, chain::*, isolated::*, sidecar::*};
+pub use self::activator::*;
+pub use self::autoscaler::*;
+pub use self::chain::*;
+pub use self::isolated::*;
+pub use self::sidecar::*;

@@ -14,13 +14,11 @@ pub use options::Options;
 
 use crate::support::*;
 use std::ffi::OsString;
-use std::io;
-use std::net::{Ipv4Addr, TcpListener};
-use std::net::{SocketAddr, TcpStream};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::process::{Command, ExitCode, Stdio};
 use std::sync::Arc;
-use std::thread;
 use std::time::Duration;
+use std::{io, thread};
 
 /// Hidden first arguments of the two steps to a daemon.
 const DAEMONIZE: &str = "__daemonize";

@@ -2,8 +2,7 @@
 
 use super::servers::Server;
 use super::support::*;
-use crate::support::installed;
-use crate::support::until_logged;
+use crate::support::{installed, until_logged};
 use serde_json::{Value, json};
 use tests::support::*;
 

@@ -5,8 +5,7 @@ use super::Kind::{Choice, Count, Duration, List, Number, Percent, Text};
 use super::Platform::{File, Local, Simulator};
 use super::{Setting, Value};
 use crate::revision::{Metric, NO_LIMIT, WindowSpec};
-use crate::service::HoldSlot;
-use crate::service::{DEFAULT_REQUEST_TIMEOUT, StopSignal};
+use crate::service::{DEFAULT_REQUEST_TIMEOUT, HoldSlot, StopSignal};
 
 /// An upper bound of this size or more only guards against overflow, and is not documented.
 pub const UNBOUNDED: f64 = i32::MAX as f64;

@@ -1,9 +1,8 @@
 //! The keys of `config-network` that decide how scrapes and probes reach pods in a mesh. They are
 //! read once, at startup.
 
-use super::ConfigFault;
-use super::Data;
 use super::map::read;
+use super::{ConfigFault, Data};
 use crate::text::boolean;
 use policy::discovery::mesh::MeshMode;
 

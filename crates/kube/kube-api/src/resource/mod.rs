@@ -19,14 +19,9 @@ mod tests;
 
 pub use metric::thousandths;
 pub use pause::Pause;
-pub use port::followed_port;
-pub use port::how_to_choose;
-pub use port::how_to_choose_entry;
-pub use port::is_encrypted;
-pub use port::likely_http;
-pub use port::protocol;
-pub use port::protocol_named;
-pub use port::scaled_port;
+pub use port::{
+    followed_port, how_to_choose, how_to_choose_entry, is_encrypted, likely_http, protocol, protocol_named, scaled_port,
+};
 pub use settings::Settings;
 pub use signals::Signals;
 

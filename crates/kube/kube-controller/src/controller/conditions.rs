@@ -10,8 +10,7 @@ use kube_api::resource::condition::ConditionStatus::{self, False, True, Unknown}
 use kube_api::resource::condition::{ConditionType, Reason};
 use kube_api::resource::status::{Route, Status};
 use kube_api::resource::{Invalid, Pause};
-use kube_api::workload::trial::Trial;
-use kube_api::workload::trial::trial;
+use kube_api::workload::trial::{Trial, trial};
 use kube_checks::inputs::Inputs;
 use kube_checks::progress::Latest;
 use kube_checks::{checks, one_copy, stateful};
@@ -20,8 +19,7 @@ use kube_watch::doze::Dozing;
 use kube_watch::signals::Health;
 use kube_watch::startup::Startup;
 use kube_watch::view::Stall;
-use model::service::HoldSlot;
-use model::service::StartFailureKind;
+use model::service::{HoldSlot, StartFailureKind};
 use policy::scaling::doze;
 use std::time::Duration;
 

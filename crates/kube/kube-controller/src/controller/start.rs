@@ -1,11 +1,10 @@
 //! Starts the controller's tasks.
 
 use super::outages::Outages;
-use super::policy_copies;
 use super::webhook::{self, Webhook};
 use super::{
-    Links, ORDERS_MAX, doze, ingress, leader, liveness, namespaces, orphans, probes, scale, sweep, unknown_needs,
-    workers,
+    Links, ORDERS_MAX, doze, ingress, leader, liveness, namespaces, orphans, policy_copies, probes, scale, sweep,
+    unknown_needs, workers,
 };
 use kube::runtime::events::Reporter;
 use kube_api::client::calls::ERRORS;

@@ -8,8 +8,7 @@ use runtime::host_limit::HostLimit;
 use rustix::fs::{Mode, OFlags};
 use rustix::process::{Pid, Signal, WaitOptions, WaitStatus, getpid, kill_process, kill_process_group, wait};
 use std::collections::{BTreeMap, HashSet};
-use std::os::fd::AsRawFd;
-use std::os::fd::OwnedFd;
+use std::os::fd::{AsRawFd, OwnedFd};
 use std::process::ChildStdin;
 use std::time::{Duration, Instant};
 

@@ -3,7 +3,8 @@
 use super::memory::PROCESS;
 use std::ops::Deref;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 
 /// Counts what its [`Charge`]s hold.
 #[derive(Debug)]

@@ -20,7 +20,8 @@ use http::HeaderMap;
 use runtime::net::fds::Room;
 use std::num::NonZeroU32;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 
 /// What a head or an HTTP/2 connection may hold uncharged, so that ordinary requests are never refused.
 const FREE_BYTES: usize = 8 << 10;

@@ -2,8 +2,7 @@
 
 use super::replay::PREFIX_BYTES_MAX;
 use crate::body::BodyError;
-use crate::protocol::h1;
-use crate::protocol::http2;
+use crate::protocol::{h1, http2};
 use bytes::Bytes;
 use http_body::{Body as HttpBody, Frame, SizeHint};
 use std::pin::Pin;

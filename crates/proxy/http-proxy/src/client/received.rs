@@ -3,8 +3,7 @@
 use super::http1::Home;
 use super::http2::Stream;
 use crate::body::{Body, BodyError};
-use crate::protocol::h1;
-use crate::protocol::http2;
+use crate::protocol::{h1, http2};
 use bytes::Bytes;
 use http_body::{Body as HttpBody, Frame, SizeHint};
 use std::pin::Pin;

@@ -2,8 +2,7 @@
 
 use crate::clock::{NEVER, TIMEOUT};
 use crate::raw::{Ended, Raw};
-use crate::served::Withheld;
-use crate::served::{Out, full, server, streamed, text_of, with_status};
+use crate::served::{Out, Withheld, full, server, streamed, text_of, with_status};
 use http::header::{CONTENT_LENGTH, LINK};
 use http::{HeaderMap, HeaderValue, Request, Response, StatusCode};
 use http_body_util::BodyExt;

@@ -3,10 +3,9 @@
 use super::messages::{
     AnyKind, Data, ExportMetricsServiceRequest, ExportTraceServiceRequest, KeyValue, NumberDataPoint, ResourceMetrics,
 };
-use crate::Arrival;
 use crate::request::{End, Outcome};
 use crate::tests::{arrival, head};
-use crate::{Component, Config, Identity, Observer, Setup};
+use crate::{Arrival, Component, Config, Identity, Observer, Setup};
 use bytes::{Buf, Bytes};
 use http::{HeaderMap, Request, Response};
 use http_body_util::{BodyExt, Full};

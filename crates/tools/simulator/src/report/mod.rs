@@ -5,9 +5,8 @@ mod charts;
 mod figures;
 mod html;
 
-use crate::model::Event;
 use crate::model::requests::{Call, End};
-use crate::model::{Simulation, Summary};
+use crate::model::{Event, Simulation, Summary};
 use crate::scenario::{PODS_MAX, Policy, Scenario};
 use crate::text;
 use charts::Curves;

@@ -2,7 +2,8 @@
 
 use crate::support::*;
 use fastrand::Rng;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 
 const SEQUENCES: usize = 8;
 const EDITS: usize = 25;

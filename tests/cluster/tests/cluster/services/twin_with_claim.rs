@@ -4,7 +4,8 @@
 
 use crate::support::*;
 use fastrand::Rng;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 const SEQUENCES: usize = 2;

@@ -5,7 +5,8 @@
 
 use crate::support::*;
 use fastrand::Rng;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::time::Duration;
 
 const SEQUENCES: usize = 4;

@@ -8,8 +8,7 @@ pub mod ejection;
 pub mod healthy;
 pub mod queue;
 
-use simulator::model::Outcome;
-use simulator::model::{Call, End};
+use simulator::model::{Call, End, Outcome};
 use simulator::scenario::Distribution;
 use simulator::scenario::overload::{Crowd, Overload};
 use simulator::{InputError, Scenario, Simulation};

@@ -2,9 +2,8 @@
 
 use super::super::case::{Port, Step, Tls};
 use super::super::client::Conn;
-use super::super::latin;
 use super::super::stage::Stage;
-use super::super::tls;
+use super::super::{latin, tls};
 use crate::support::TIMEOUT;
 use anyhow::Context;
 use serde_json::{Value, json};

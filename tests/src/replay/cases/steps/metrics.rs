@@ -2,11 +2,9 @@
 
 use super::super::case::Port;
 use super::super::client::Conn;
-use super::super::exposition;
-use super::super::latin;
 use super::super::pattern::Pattern;
 use super::super::stage::Stage;
-use super::super::stat;
+use super::super::{exposition, latin, stat};
 use crate::support::TIMEOUT;
 use anyhow::{Context, bail};
 use model::compat::Compat;

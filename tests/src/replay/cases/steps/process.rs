@@ -4,8 +4,7 @@ use super::super::pattern::Pattern;
 use super::super::stage::Stage;
 use rustix::process::Signal;
 use serde_json::{Value, json};
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 pub(super) fn signal(stage: &mut Stage, name: &str) -> anyhow::Result<()> {
     let signal = match name {

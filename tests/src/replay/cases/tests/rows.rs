@@ -1,13 +1,12 @@
 //! The rows of the file, judged without a sidecar.
 
 use super::recorded::outcomes;
-use crate::replay::cases::better;
 use crate::replay::cases::case::{Case, Kind};
-use crate::replay::cases::compare;
 use crate::replay::cases::judge::judge;
 use crate::replay::cases::observed::Observed;
 use crate::replay::cases::table::DIFFERENT_BY_DEFAULT;
 use crate::replay::cases::untimed::lift_upper_limits;
+use crate::replay::cases::{better, compare};
 use crate::replay::row::Miss;
 use model::compat::Compat;
 use serde_json::{Value, json};

@@ -3,8 +3,7 @@
 use super::Course;
 use super::search::Search;
 use crate::scaling::evaluate::{Evaluation, ScaleInputs, ScalerState, evaluate};
-use crate::scaling::limit::Floor;
-use crate::scaling::limit::{LimitKind, Steps};
+use crate::scaling::limit::{Floor, LimitKind, Steps};
 use model::moment::Moment;
 use model::service::Path;
 use std::time::Duration;

@@ -1,9 +1,8 @@
 //! Parses the framing and connection headers of requests and responses.
 
-use crate::message::content_length;
 use crate::message::fields::has_token;
-use crate::message::host;
 use crate::message::name::Name;
+use crate::message::{content_length, host};
 
 /// A summary of those headers.
 #[derive(Debug, Default)]

@@ -1,11 +1,12 @@
 //! Validates a request head, rejecting any that two servers could parse differently.
 
+use super::chunk::Chunked;
+use super::decode::Decoder;
 use super::fields::{Coding, Expect};
 use super::lines::{Scan, empty_lines};
 use super::malformed::Malformed;
 use super::parse::{self, Kind, Raw};
 use super::syntax::{ParseError, StartLine};
-use super::{chunk::Chunked, decode::Decoder};
 use crate::admission::memory;
 use crate::message::fields::Span;
 use crate::message::name::Name;

@@ -2,12 +2,11 @@
 
 use super::hpack::{Line, Role};
 use crate::admission::memory::{self, HeadCharge};
-use crate::message::content_length;
 use crate::message::fields::{Field, Fields, Span};
 use crate::message::name::{Name, Names};
 use crate::message::request::RequestHead;
 use crate::message::response::ResponseHead;
-use crate::message::{host, trailers};
+use crate::message::{content_length, host, trailers};
 use http::uri::Scheme;
 use http::{HeaderMap, Method, StatusCode, Version};
 

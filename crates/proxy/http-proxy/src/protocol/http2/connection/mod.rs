@@ -19,11 +19,10 @@ mod streams;
 #[cfg(test)]
 mod tests;
 
-use super::frame;
 use super::hpack::Encoder;
 use super::message::Opened;
 use super::reason::{Error, Reason};
-use super::{RESPONSE_WINDOW_BYTES_MIN, UNREAD_WINDOW_BYTES};
+use super::{RESPONSE_WINDOW_BYTES_MIN, UNREAD_WINDOW_BYTES, frame};
 use crate::net::outbox::Outbox;
 use driver_waker::DriverWaker;
 use floods::FloodLimits;

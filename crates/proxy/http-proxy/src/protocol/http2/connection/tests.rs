@@ -1,10 +1,9 @@
 //! Rules of the protocol, frame by frame, without a socket.
 
 use super::super::frame::{self, HEAD_BYTES, Head, PREFACE, flag, kind, setting};
-use super::super::fuzzing;
 use super::super::hpack::{Decoder, Encoder};
 use super::super::reason::{Error, Reason};
-use super::super::{STREAM_ERRORS_MAX, WINDOW_BYTES};
+use super::super::{STREAM_ERRORS_MAX, WINDOW_BYTES, fuzzing};
 use super::{Connection, Key, Limits, OUTBOX_BYTES_MAX, OUTBOX_STOP_BYTES, Piece, Side, UNREAD_WINDOW_BYTES};
 use crate::message::fields::Fields;
 use crate::message::request::RequestHead;

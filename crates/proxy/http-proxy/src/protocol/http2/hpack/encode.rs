@@ -1,8 +1,7 @@
 //! The HPACK encoder. It skips Huffman coding, which costs more CPU than it saves, and indexes a
 //! header only when it repeats.
 
-use super::fixed;
-use super::{LINE_BYTES, TABLE_BYTES, fold};
+use super::{LINE_BYTES, TABLE_BYTES, fixed, fold};
 use crate::message::fields::Field;
 use crate::message::name::{Name, Names};
 use std::collections::VecDeque;
