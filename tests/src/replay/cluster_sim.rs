@@ -2,7 +2,7 @@
 
 use super::row::{Miss, Verdict, differs, int, list, same};
 use super::{Options, Tally};
-use policy::hpa::ConditionKind;
+use policy::hpa::Limit;
 use serde_json::{Map, Value, json};
 use simulator::Simulation;
 use simulator::model::{Event, EventKind, HpaSync, STEPS};
@@ -99,8 +99,12 @@ fn scenario(row: &Value) -> Verdict<Value> {
     }))
 }
 
-fn sync_row(HpaSync { at, before, proposal, status, replicas }: &HpaSync, cores: f64) -> Value {
-    let limited = status.condition(ConditionKind::ScalingLimited);
+fn sync_row(HpaSync { at, before, synced }: &HpaSync, cores: f64) -> Value {
+    let proposal = synced.proposals.iter().flatten().next();
+    let limited = synced.recommendation.map(|made| match made.limit {
+        Limit::DesiredWithinRange => "False:DesiredWithinRange".to_owned(),
+        limit => format!("True:{limit:?}"),
+    });
     json!({
         "t": at.as_secs(),
         "load_cpu_m": (cores * 1000.0).round(),
@@ -110,9 +114,9 @@ fn sync_row(HpaSync { at, before, proposal, status, replicas }: &HpaSync, cores:
         "nodes_ready": before.ready_nodes,
         "utilization_pct": proposal.and_then(|proposal| proposal.utilization),
         "proposal": proposal.map(|proposal| proposal.replicas),
-        "replicas_after": replicas,
-        "able_to_scale_reason": status.condition(ConditionKind::AbleToScale).map(|able| able.reason.to_string()),
-        "scaling_limited": limited.map(|it| format!("{}:{}", if it.status { "True" } else { "False" }, it.reason)),
+        "replicas_after": synced.replicas,
+        "able_to_scale_reason": super::hpa::able_to_scale(synced, before.wanted.cast_signed()),
+        "scaling_limited": limited,
     })
 }
 

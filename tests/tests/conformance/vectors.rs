@@ -243,24 +243,17 @@ const FILES: &[(&str, &str, usize, usize, &[Break])] = &[
         "d-multi-metric.jsonl",
         27,
         0,
-        &[
-            any("/out/replicas"),
-            any("/out/metric"),
-            any("/out/conditions/0/reason"),
-            any("/out/metric_statuses/0/resource/current/averageUtilization"),
-        ],
+        &[any("/out/replicas"), any("/out/metric_statuses/0/resource/current/averageUtilization")],
     ),
     (
         "hpa",
         "e-conditions.jsonl",
-        45,
-        0,
+        26,
+        19,
         &[
             any("/steps/0/out/written_replicas"),
-            any("/steps/0/out/update_calls"),
+            any("/steps/0/out/conditions/0/reason"),
             any("/steps/0/out/conditions/2/reason"),
-            any("/steps/0/out/error_label"),
-            any("/steps/1/out/status_written"),
         ],
     ),
 ];

@@ -273,7 +273,6 @@ impl RecordedSignals {
             controller: Controller {
                 recommendations: Recommendations(recommendations),
                 events: ScaleEvents { up, down },
-                ..Controller::default()
             },
         })
     }

@@ -4,7 +4,7 @@ use crate::replay::row::{Verdict, at, differs, float, int, part, parts, seconds}
 use model::moment::Moment;
 use policy::hpa::{
     Behavior, Container, ContainerKind, ContainerUsage, Phase, Pod, PodMetrics, Policy, PolicyKind, Quantities,
-    Readiness, Resource, Rules, Sample, Samples, Select, Settings, total,
+    Readiness, Resource, Rules, Sample, Samples, Select, Settings,
 };
 use serde_json::Value;
 
@@ -47,7 +47,6 @@ pub(super) fn settings(row: &Value) -> Verdict<Settings> {
         downscale_window: span("downscale_window_s", default.downscale_window)?,
         cpu_initialization: span("cpu_init_period_s", default.cpu_initialization)?,
         initial_readiness_delay: span("initial_readiness_delay_s", default.initial_readiness_delay)?,
-        scale_to_zero: row["scale_to_zero_gate"] == true,
     })
 }
 
@@ -120,10 +119,11 @@ fn pod(pod: &Value, now: Moment) -> Verdict<Pod> {
 
 /// A metric source's response, in each of the forms that a metric can ask for.
 pub(super) struct Source {
-    error: Option<String>,
-    usage: Vec<PodMetrics>,
-    samples: Samples,
-    series: Vec<i64>,
+    pub(super) has_failed: bool,
+    pub(super) usage: Vec<PodMetrics>,
+    pub(super) samples: Samples,
+    /// The sum of its series, if it has any.
+    pub(super) total: Option<i64>,
 }
 
 impl Source {
@@ -151,22 +151,7 @@ impl Source {
         }
         let mut series: Vec<i64> = parts(&source["values_m"])?;
         series.extend(optional(&source["value_m"], int)?);
-        Ok(Source { error: part(&source["error"])?, usage, samples, series })
-    }
-
-    fn unless_failed<T>(&self, value: T) -> Result<T, &str> {
-        self.error.as_deref().map_or(Ok(value), Err)
-    }
-
-    pub(super) fn usage(&self) -> Result<&[PodMetrics], &str> {
-        self.unless_failed(&self.usage[..])
-    }
-
-    pub(super) fn samples(&self) -> Result<&Samples, &str> {
-        self.unless_failed(&self.samples)
-    }
-
-    pub(super) fn value(&self) -> Result<i64, &str> {
-        self.unless_failed(total(&self.series))?
+        let total = series.into_iter().reduce(i64::saturating_add);
+        Ok(Source { has_failed: !source["error"].is_null(), usage, samples, total })
     }
 }

@@ -1,4 +1,4 @@
-//! The Horizontal Pod Autoscaler's vectors. Kubernetes' message texts are not compared.
+//! The Horizontal Pod Autoscaler's vectors. Kubernetes' events and message texts are not compared.
 
 mod input;
 mod metrics;
@@ -7,4 +7,4 @@ mod sync;
 
 pub(super) use metrics::{one_metric, several_metrics};
 pub(super) use steps::{limits, stabilization};
-pub(super) use sync::syncs;
+pub(super) use sync::{able_to_scale, syncs};

@@ -4,7 +4,7 @@ use super::input::{self, ago, moment, optional};
 use crate::replay::row::{Verdict, at, differs, list, located, part, parts, same, seconds};
 use model::compat::Compat;
 use policy::hpa::{
-    Behavior, Limited, Reason, Recommendations, Rules, ScaleEvent, ScaleEvents, doubling_limit, limit_by_doubling,
+    Behavior, Limited, Recommendations, Rules, ScaleEvent, ScaleEvents, doubling_limit, limit_by_doubling,
 };
 use serde_json::Value;
 
@@ -20,9 +20,6 @@ pub(in crate::replay) fn stabilization(row: &Value, _: Compat) -> Verdict {
         let out =
             if legacy { kept.highest(desired, down, now) } else { kept.stabilize(current, desired, up, down, now) };
         same("out", part(&step["out"])?, out)?;
-        if !legacy && out != desired {
-            same("reason", part(&step["reason"])?, Reason::stabilized(current, desired).to_string())?;
-        }
         let Some(store) = step["store"].as_array() else { return Ok(()) };
         let sample = |of: &Value| Ok((moment(&of["t"])?, part(&of["r"])?));
         same("store", &store.iter().map(sample).collect::<Verdict<Vec<_>>>()?, &kept.0)
@@ -56,7 +53,7 @@ fn one_limit(given: &Value, out: &Value) -> Verdict {
     let limit = |got| same("limit", part(&out["limit"])?, got);
     let limited = |(replicas, reason): Limited| {
         same("replicas", part(&out["replicas"])?, replicas)?;
-        same("reason", part(&out["reason"])?, reason.to_string())
+        same("reason", part(&out["reason"])?, format!("{reason:?}"))
     };
     let current = number("current")?;
     match given["call"].as_str().unwrap_or_default() {

@@ -1,145 +1,75 @@
-//! Whole syncs of one controller, against a scale subresource that the row scripts.
+//! Whole syncs of one controller.
 
 use super::input::{self, moment, optional};
-use super::metrics::{Listed, same_events, statuses};
+use super::metrics::{Listed, measured, statuses};
 use super::steps::each_step;
-use crate::replay::row::{Verdict, at, differs, part, parts, same};
+use crate::replay::row::{Miss, Verdict, list, part, same};
 use model::compat::Compat;
-use policy::hpa::{
-    ConditionKind, Controller, ReadError, Reason, Scale, Selector, Spec, Status, SyncError, Synced, WriteError,
-};
-use regex::Regex;
+use policy::hpa::{Controller, Spec, Synced};
 use serde_json::Value;
-use std::collections::BTreeSet;
 
-const KINDS: [ConditionKind; 4] = [
-    ConditionKind::AbleToScale,
-    ConditionKind::ScalingActive,
-    ConditionKind::ScalingLimited,
-    ConditionKind::ScaledToZero,
-];
-
-/// The reasons that a condition can have.
-const REASONS: [Reason; 24] = [
-    Reason::SucceededGetScale,
-    Reason::FailedGetScale,
-    Reason::ReadyForNewScale,
-    Reason::ScaleUpStabilized,
-    Reason::ScaleDownStabilized,
-    Reason::SucceededRescale,
-    Reason::FailedUpdateScale,
-    Reason::ValidMetricFound,
-    Reason::ScalingDisabled,
-    Reason::InvalidSelector,
-    Reason::AmbiguousSelector,
-    Reason::FailedGetResourceMetric,
-    Reason::FailedGetContainerResourceMetric,
-    Reason::FailedGetPodsMetric,
-    Reason::FailedGetObjectMetric,
-    Reason::FailedGetExternalMetric,
-    Reason::InvalidMetricSourceType,
-    Reason::DesiredWithinRange,
-    Reason::TooFewReplicas,
-    Reason::TooManyReplicas,
-    Reason::ScaleUpLimit,
-    Reason::ScaleDownLimit,
-    Reason::ScaledToZero,
-    Reason::NotScaledToZero,
+/// What a step can make go wrong between Kubernetes' controller and its API server.
+const API_FAULTS: [&str; 6] = [
+    "another_hpa_selects_these_pods",
+    "get_scale_error",
+    "mapping_error",
+    "selector",
+    "update_conflicts",
+    "update_scale_error",
 ];
 
 pub(in crate::replay) fn syncs(row: &Value, _: Compat) -> Verdict {
+    if !is_about_the_algorithm(row)? {
+        return Err(Miss::NotJudged);
+    }
     let (hpa, settings) = (&row["hpa_spec"], input::settings(row)?);
     let behavior = input::block(&hpa["behavior"])?;
     let (min, max) = (optional(&hpa["minReplicas"], part)?.unwrap_or(1), part(&hpa["maxReplicas"])?);
-    let mut controller = Controller { status: prior(row)?, ..Controller::default() };
+    let mut controller = Controller::default();
     let mut replicas = 0;
     each_step(row, |step| {
-        let (now, out) = (moment(&step["t"])?, &step["out"]);
-        replicas = optional(&step["spec_replicas"], part)?.unwrap_or(replicas);
+        let now = moment(&step["t"])?;
+        let current = optional(&step["spec_replicas"], part)?.unwrap_or(replicas);
         let listed = Listed::read(&hpa["metrics"], step, now)?;
         let spec = Spec { min, max, metrics: &listed.metrics()?, behavior: behavior.as_ref() };
-        let (mut calls, conflicts) = (0, optional(&step["update_conflicts"], part)?.unwrap_or(0));
-        let write = |_| {
-            calls += 1;
-            match step["update_scale_error"].as_str() {
-                _ if calls <= conflicts => Err(WriteError::Conflict),
-                Some(error) => Err(WriteError::Failed(error.to_owned())),
-                None => Ok(()),
-            }
-        };
-        let before = controller.status.clone();
-        let synced = controller.sync(&spec, &settings, scale(hpa, step, replicas)?, write, now);
-        same("update calls", part(&out["update_calls"])?, calls)?;
-        same_result(out, &synced, replicas)?;
-        replicas = synced.written.unwrap_or(replicas);
-        same_status(out, &controller.status)?;
-        same("status written", part(&out["status_written"])?, controller.status != before)
+        let synced = controller.sync(&spec, &settings, current, now);
+        replicas = synced.replicas;
+        same_result(&step["out"], &synced, current)
     })
 }
 
-fn prior(row: &Value) -> Verdict<Status> {
-    let desired = optional(&row["prior_desired_replicas"], part)?.unwrap_or(0);
-    let mut status = Status { desired, ..Status::default() };
-    for condition in parts::<Value>(&row["prior_conditions"])? {
-        let (kind, reason) = (named(&condition["type"], &KINDS)?, named(&condition["reason"], &REASONS)?);
-        let message = condition["message"].as_str().unwrap_or_default().to_owned();
-        status.set(kind, condition["status"] == "True", reason, message, at(-1));
-    }
-    Ok(status)
-}
-
-/// The variant with this name in the API.
-fn named<T: Copy + std::fmt::Debug>(name: &Value, all: &[T]) -> Verdict<T> {
-    match all.iter().find(|variant| *name == format!("{variant:?}")) {
-        Some(variant) => Ok(*variant),
-        None => differs(format!("malformed row: unknown name {name} in a prior condition")),
-    }
-}
-
-/// What the API server would return for the target's scale.
-fn scale(hpa: &Value, step: &Value, replicas: i32) -> Verdict<Result<Scale, ReadError>> {
-    let version = hpa["scaleTargetRef"]["apiVersion"].as_str().unwrap_or_default();
-    if version.matches('/').count() > 1 {
-        return Ok(Err(ReadError::Reference(version.to_owned())));
-    }
-    if let Some(error) = step["mapping_error"].as_str().or(step["get_scale_error"].as_str()) {
-        return Ok(Err(ReadError::Failed(error.to_owned())));
-    }
-    let selector = match step["selector"].as_str() {
-        Some("") => Selector::Missing,
-        Some(text) if !is_selector(text) => Selector::Malformed,
-        _ if step["another_hpa_selects_these_pods"] == true => Selector::Ambiguous,
-        _ => Selector::Valid,
+/// Zeroscale gives the algorithm one pod count and a minimum of at least 1, and orders the pods itself.
+fn is_about_the_algorithm(row: &Value) -> Verdict<bool> {
+    let is_set = |value: &Value| !(value.is_null() || *value == false || *value == 0);
+    let is_plain = |step: &Value| {
+        let has_one_count = step["status_replicas"].is_null() || step["status_replicas"] == step["spec_replicas"];
+        has_one_count && !API_FAULTS.iter().any(|fault| is_set(&step[fault]))
     };
-    Ok(Ok(Scale { replicas, status_replicas: optional(&step["status_replicas"], part)?.unwrap_or(replicas), selector }))
-}
-
-fn is_selector(text: &str) -> bool {
-    let term = r"\s*(![\w./-]+|[\w./-]+(\s*(==?|!=|<|>)\s*[\w.-]*|\s+(not)?in\s*\([\w.,\s-]*\))?)\s*";
-    Regex::new(&format!("^{term}(,{term})*$")).is_ok_and(|selector| selector.is_match(text))
+    let hpa = &row["hpa_spec"];
+    let version = hpa["scaleTargetRef"]["apiVersion"].as_str().unwrap_or_default();
+    let scales_to_zero = row["scale_to_zero_gate"] == true || hpa["minReplicas"] == 0;
+    Ok(!scales_to_zero && version.matches('/').count() <= 1 && list(&row["steps"])?.iter().all(is_plain))
 }
 
 fn same_result(out: &Value, synced: &Synced, current: i32) -> Verdict {
-    same("written replicas", part(&out["written_replicas"])?, synced.written)?;
-    same_events(&out["events"], synced.events.iter().map(|event| event.reason))?;
-    let action = synced.written.map_or("none", |written| if written > current { "scale_up" } else { "scale_down" });
-    same("action label", out["action_label"].as_str(), Some(action))?;
-    let error = match synced.error {
-        None => "none",
-        Some(SyncError::Spec) => "spec",
-        Some(SyncError::Internal) => "internal",
-    };
-    same("error label", out["error_label"].as_str(), Some(error))?;
-    same("error", !out["error"].is_null(), synced.error.is_some())
+    let written = (synced.replicas != current).then_some(synced.replicas);
+    same("written replicas", part(&out["written_replicas"])?, written)?;
+    same("error", !out["error"].is_null(), synced.proposals.iter().any(Result::is_err))?;
+    same("metrics", statuses(&out["current_metrics"])?, measured(&synced.proposals))?;
+    let conditions = list(&out["conditions"])?;
+    let reason = |kind: &str| conditions.iter().find(|of| of["type"] == kind).and_then(|of| of["reason"].as_str());
+    same("AbleToScale", reason("AbleToScale"), Some(able_to_scale(synced, current)))?;
+    let Some(made) = synced.recommendation else { return Ok(()) };
+    same("ScalingLimited", reason("ScalingLimited"), Some(&format!("{:?}", made.limit)))
 }
 
-fn same_status(out: &Value, status: &Status) -> Verdict {
-    same("current", part(&out["status_current"])?, status.current)?;
-    same("desired", part(&out["status_desired"])?, status.desired)?;
-    same("last scale", optional(&out["last_scale_t"], moment)?, status.last_scale)?;
-    same("metrics", &statuses(&out["current_metrics"])?, &status.metrics)?;
-    let recorded = |of: &Value| Ok((part::<String>(&of["type"])?, of["status"] == "True", part(&of["reason"])?));
-    let expected: Verdict<BTreeSet<_>> = parts(&out["conditions"])?.iter().map(recorded).collect();
-    let got = status.conditions.iter().map(|of| (format!("{:?}", of.kind), of.status, of.reason.to_string()));
-    same("conditions", expected?, got.collect())
+/// The reason of Kubernetes' condition `AbleToScale` after such a sync.
+pub(in crate::replay) fn able_to_scale(synced: &Synced, current: i32) -> &'static str {
+    match synced.recommendation {
+        _ if synced.replicas != current => "SucceededRescale",
+        None => "SucceededGetScale",
+        Some(made) if made.stabilized < made.proposed => "ScaleUpStabilized",
+        Some(made) if made.stabilized > made.proposed => "ScaleDownStabilized",
+        Some(_) => "ReadyForNewScale",
+    }
 }

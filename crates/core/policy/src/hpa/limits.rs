@@ -1,13 +1,27 @@
 //! Limits on the pod count and on its rate of change.
 
 use super::behavior::{Behavior, Policy, PolicyKind, Select};
-use super::status::Reason;
 use model::moment::Moment;
 use std::cmp::Ordering;
 use std::time::Duration;
 
-/// A count within its limits, and the reason for the `ScalingLimited` condition.
-pub type Limited = (i32, Reason);
+/// A count within its limits, and the limit that changed it.
+pub type Limited = (i32, Limit);
+
+/// The names are those of the reasons of Kubernetes' condition `ScalingLimited`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Limit {
+    /// No limit changed the count.
+    DesiredWithinRange,
+    /// The minimum raised the count.
+    TooFewReplicas,
+    /// The maximum lowered the count.
+    TooManyReplicas,
+    /// The scale-up rate limit lowered the count.
+    ScaleUpLimit,
+    /// The scale-down rate limit raised the count.
+    ScaleDownLimit,
+}
 
 /// One change of the count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,28 +51,28 @@ pub fn doubling_limit(current: i32) -> i32 {
 
 /// Applies the bounds and [`doubling_limit`] to `desired`.
 pub fn limit_by_doubling(current: i32, desired: i32, min: i32, max: i32) -> Limited {
-    if desired < min { (min, Reason::TooFewReplicas) } else { at_most(desired, doubling_limit(current), max) }
+    if desired < min { (min, Limit::TooFewReplicas) } else { at_most(desired, doubling_limit(current), max) }
 }
 
 /// Lowers `desired` to the stricter of `rate_limit` and `max`.
 fn at_most(desired: i32, rate_limit: i32, max: i32) -> Limited {
     if desired <= rate_limit.min(max) {
-        (desired, Reason::DesiredWithinRange)
+        (desired, Limit::DesiredWithinRange)
     } else if rate_limit < max {
-        (rate_limit, Reason::ScaleUpLimit)
+        (rate_limit, Limit::ScaleUpLimit)
     } else {
-        (max, Reason::TooManyReplicas)
+        (max, Limit::TooManyReplicas)
     }
 }
 
 /// Raises `desired` to the stricter of `rate_limit` and `min`.
 fn at_least(desired: i32, rate_limit: i32, min: i32) -> Limited {
     if desired >= rate_limit.max(min) {
-        (desired, Reason::DesiredWithinRange)
+        (desired, Limit::DesiredWithinRange)
     } else if rate_limit > min {
-        (rate_limit, Reason::ScaleDownLimit)
+        (rate_limit, Limit::ScaleDownLimit)
     } else {
-        (min, Reason::TooFewReplicas)
+        (min, Limit::TooFewReplicas)
     }
 }
 
@@ -75,7 +89,7 @@ impl ScaleEvents {
                 let rate_limit = self.down_limit(behavior, current, now).min(current);
                 at_least(desired, rate_limit, min)
             }
-            Ordering::Equal => (desired, Reason::DesiredWithinRange),
+            Ordering::Equal => (desired, Limit::DesiredWithinRange),
         }
     }
 

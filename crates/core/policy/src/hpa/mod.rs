@@ -17,20 +17,17 @@ mod metrics;
 mod pods;
 mod replicas;
 mod stabilize;
-mod status;
 
 pub use behavior::{Behavior, Policy, PolicyKind, Rules, Select};
-pub use controller::{Controller, ReadError, Scale, Selector, Spec, SyncError, Synced, WriteError};
-pub use limits::{Limited, ScaleEvent, ScaleEvents, doubling_limit, limit_by_doubling};
-pub use metrics::{Highest, Metric, MetricError, Proposal, ResourceTarget, TotalKind, TotalTarget, highest};
+pub use controller::{Controller, Recommendation, Spec, Synced};
+pub use limits::{Limit, Limited, ScaleEvent, ScaleEvents, doubling_limit, limit_by_doubling};
+pub use metrics::{Highest, Metric, Proposal, ResourceTarget, TotalTarget, highest};
 pub use pods::{
     Container, ContainerKind, ContainerUsage, Phase, Pod, PodMetrics, Quantities, Readiness, Resource, Sample, Samples,
-    ready_count,
 };
 pub(crate) use replicas::lacks_samples;
-pub use replicas::{propose, total};
+pub use replicas::propose;
 pub use stabilize::Recommendations;
-pub use status::{Condition, ConditionKind, Event, Reason, Status};
 
 use std::time::Duration;
 
@@ -48,8 +45,6 @@ pub struct Settings {
     /// The period after a pod's start in which its readiness settles. A pod that has been unready ever since this
     /// period counts as never having been ready.
     pub initial_readiness_delay: Duration,
-    /// Whether the controller may scale a workload up again after scaling it to zero (`HPAScaleToZero`).
-    pub scale_to_zero: bool,
 }
 
 impl Settings {
@@ -60,7 +55,6 @@ impl Settings {
         downscale_window: Duration::from_secs(300),
         cpu_initialization: Duration::from_secs(300),
         initial_readiness_delay: Duration::from_secs(30),
-        scale_to_zero: true,
     };
 
     /// Returns whether a ratio of usage to target is close enough to 1 to keep the count.

@@ -151,15 +151,6 @@ pub(super) enum Group {
     Ready,
 }
 
-/// Counts the pods that are running and ready, including those being deleted. Returns `None` if there are no pods.
-pub fn ready_count(pods: &[Pod]) -> Option<i32> {
-    if pods.is_empty() {
-        return None;
-    }
-    let ready = pods.iter().filter(|pod| pod.is_running_and_ready()).count();
-    Some(i32::try_from(ready).unwrap_or(i32::MAX))
-}
-
 impl Pod {
     /// Returns the pod's group. For CPU, a pod that is warming up is unready, which keeps start-up spikes out of the
     /// calculation.
@@ -172,10 +163,6 @@ impl Pod {
         }
         let Some(sample) = sample else { return Group::Missing };
         if is_cpu && self.is_warming_up(sample, settings, now) { Group::Unready } else { Group::Ready }
-    }
-
-    fn is_running_and_ready(&self) -> bool {
-        self.phase == Phase::Running && self.ready.is_some_and(|ready| ready.status == Some(true))
     }
 
     /// Returns whether the CPU `sample` may include the pod's start-up.

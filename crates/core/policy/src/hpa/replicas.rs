@@ -9,9 +9,9 @@
 //!
 //! Casts from `f64` saturate, which caps a count at `i32::MAX`.
 
-use super::metrics::{Metric, MetricError, Proposal, ResourceTarget, TotalTarget};
+use super::Settings;
+use super::metrics::{Metric, Proposal, ResourceTarget, TotalTarget};
 use super::pods::{self, Group, Pod, Resource, Samples};
-use super::{Scale, Settings};
 use model::moment::Moment;
 use std::collections::BTreeMap;
 
@@ -24,30 +24,22 @@ type Values<'a> = BTreeMap<&'a str, i64>;
 /// Computes the pod count that one metric proposes.
 ///
 /// # Errors
-/// If the source failed, or the pods lack samples or requests.
-pub fn propose(metric: &Metric<'_>, scale: &Scale, settings: &Settings, now: Moment) -> Result<Proposal, MetricError> {
-    let calculator = Calculator { scale, settings, now };
-    calculator.propose(metric).map_err(|message| MetricError { reason: metric.failure_reason(), message })
-}
-
-/// Adds up the series of an external metric.
-///
-/// # Errors
-/// If there are no series.
-pub fn total(series: &[i64]) -> Result<i64, &'static str> {
-    series.iter().copied().reduce(i64::saturating_add).ok_or("the metric has no series")
+/// If the metric has no reading, or the pods lack samples or requests.
+pub fn propose(metric: &Metric<'_>, current: i32, settings: &Settings, now: Moment) -> Result<Proposal, String> {
+    Calculator { current, settings, now }.propose(metric)
 }
 
 /// Returns whether a CPU or memory metric was read, but has no sample that counts.
 pub(crate) fn lacks_samples(metric: &Metric<'_>, settings: &Settings, now: Moment) -> bool {
-    let Metric::Resource { resource, container, pods, usage: Ok(usage), .. } = *metric else { return false };
+    let Metric::Resource { resource, container, pods, usage, .. } = *metric else { return false };
     let Ok(samples) = pods::samples(usage, resource, container) else { return false };
     let groups = Groups::of(pods, &samples, Some(resource), settings, now);
     pods.is_empty() || groups.usable_values(&samples).is_empty()
 }
 
 struct Calculator<'a> {
-    scale: &'a Scale,
+    /// The number of pods that the workload is set to have.
+    current: i32,
     settings: &'a Settings,
     now: Moment,
 }
@@ -100,21 +92,21 @@ impl Calculator<'_> {
     fn propose(&self, metric: &Metric<'_>) -> Result<Proposal, String> {
         match *metric {
             Metric::Resource { resource, container, target, pods, usage } => {
-                let samples = pods::samples(usage?, resource, container)?;
+                let samples = pods::samples(usage, resource, container)?;
                 self.per_pod(pods, &samples, Some(resource), container, target)
             }
-            Metric::Pods { target, pods, samples, .. } => {
+            Metric::Pods { target, pods, samples } => {
                 // A custom metric belongs to no resource and no container.
-                self.per_pod(pods, samples?, None, None, ResourceTarget::AverageValue(target))
+                self.per_pod(pods, samples, None, None, ResourceTarget::AverageValue(target))
             }
-            Metric::Total { target: TotalTarget::Value(target), value, ready, .. } => {
-                self.total_value(value?, target, ready)
+            Metric::Total { target: TotalTarget::Value(target), value, ready } => {
+                self.total_value(value, target, ready)
             }
             Metric::Total { target: TotalTarget::AverageValue(target), value, .. } => {
-                Ok(self.total_average(value?, target))
+                Ok(self.total_average(value, target))
             }
-            Metric::Replicas { replicas, .. } => Ok(Proposal { replicas, usage: 0, utilization: None }),
-            Metric::Invalid { message, .. } => Err(message.to_owned()),
+            Metric::Replicas(replicas) => Ok(Proposal { replicas, usage: 0, utilization: None }),
+            Metric::Unknown => Err("there is no current reading".to_owned()),
         }
     }
 
@@ -153,7 +145,7 @@ impl Calculator<'_> {
             let cautious_ratio = measure(&values, &requests, target)?.ratio;
             self.cautious_count(ratio, cautious_ratio, values.len())
         } else if self.settings.tolerates(ratio) {
-            self.scale.replicas
+            self.current
         } else {
             scaled_count(groups.ready.len(), ratio)
         };
@@ -163,7 +155,7 @@ impl Calculator<'_> {
     /// Returns the count for `cautious_ratio`, which includes assumed values. Keeps the current count unless the
     /// measured ratio, the cautious ratio and the resulting count agree on the direction.
     fn cautious_count(&self, measured_ratio: f64, cautious_ratio: f64, pods: usize) -> i32 {
-        let current = self.scale.replicas;
+        let current = self.current;
         if self.settings.tolerates(cautious_ratio) {
             return current;
         }
@@ -176,7 +168,7 @@ impl Calculator<'_> {
     /// Proposes a count for a workload-wide value with a [`TotalTarget::Value`].
     fn total_value(&self, value: i64, target: i64, ready_pods: Option<i32>) -> Result<Proposal, String> {
         let ratio = value as f64 / target as f64;
-        let current = self.scale.replicas;
+        let current = self.current;
         let replicas = if current == 0 {
             // There are no pods to multiply by the ratio, so it is applied to one pod.
             ratio.ceil() as i32
@@ -193,7 +185,7 @@ impl Calculator<'_> {
     fn total_average(&self, value: i64, target: i64) -> Proposal {
         let value = value as f64;
         let target = target as f64;
-        let pods = self.scale.status_replicas;
+        let pods = self.current;
         let ratio = value / (target * f64::from(pods));
         let replicas = if self.settings.tolerates(ratio) { pods } else { (value / target).ceil() as i32 };
         let usage = if pods == 0 { 0 } else { (value / f64::from(pods)).ceil() as i64 };

@@ -7,9 +7,9 @@
 //! either runs for those dependants or steps down to zero.
 
 use super::demand::{Demand, Rule, State};
-use super::sources::{Source, UNKNOWN};
+use super::sources::Source;
 use super::{Requests, SignalSpec, Signals};
-use crate::hpa::{self, Controller, Metric, Reason, Scale, Select, Settings};
+use crate::hpa::{self, Controller, Limit, Metric, Select, Settings};
 use crate::scaling::limit::{Floor, LimitKind};
 use crate::scaling::needs::{Need, NeedState};
 use model::moment::Moment;
@@ -197,11 +197,10 @@ fn run_hpa(
     let min = min_pods(situation).max(revision.scale.activation_scale).clamp(1, current);
 
     // The request load is one more metric. It asks for no pods here, but while it is unknown it prevents scaling down.
-    let requests = if by_requests.is_some() { Metric::Replicas { name: "requests", replicas: 0 } } else { UNKNOWN };
+    let requests = if by_requests.is_some() { Metric::Replicas(0) } else { Metric::Unknown };
     let metrics: Vec<Metric<'_>> = sources.iter().map(|source| source.metric).chain([requests]).collect();
     let hpa_spec = hpa::Spec { min, max, metrics: &metrics, behavior: Some(&spec.behavior) };
-    // The callback that would write the new count does nothing, because the autoscaler orders the pods later.
-    let synced = controller.sync(&hpa_spec, &Settings::KUBERNETES, Ok(Scale::of(current)), |_| Ok(()), now);
+    let synced = controller.sync(&hpa_spec, &Settings::KUBERNETES, current, now);
 
     for (source, proposal) in sources.iter_mut().zip(&synced.proposals) {
         source.record_proposal(proposal, now);
@@ -218,8 +217,8 @@ fn run_hpa(
     let by_requests = by_requests.unwrap_or(0);
     demand.apply(Rule::Stabilization, recommendation.stabilized.max(by_requests));
     match recommendation.limit {
-        Reason::ScaleUpLimit => demand.apply(Rule::ScaleUpPolicy, recommendation.limited.max(by_requests)),
-        Reason::ScaleDownLimit => demand.raise(Rule::ScaleDownPolicy, recommendation.limited),
+        Limit::ScaleUpLimit => demand.apply(Rule::ScaleUpPolicy, synced.replicas.max(by_requests)),
+        Limit::ScaleDownLimit => demand.raise(Rule::ScaleDownPolicy, synced.replicas),
         // The scale bounds apply later, where they are reported under their own names.
         _ => {}
     }

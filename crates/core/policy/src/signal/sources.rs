@@ -3,17 +3,13 @@
 use super::demand::{SignalDemand, State, Unit};
 use super::state::{TriggerState, UsageState};
 use super::{MetricType, ResourceSpec, SignalSpec, TriggerSpec, TriggerValue};
-use crate::hpa::{self, Metric, MetricError, Proposal, Reason, Resource, ResourceTarget, TotalKind, TotalTarget};
+use crate::hpa::{self, Metric, Proposal, Resource, ResourceTarget, TotalTarget};
 use model::moment::Moment;
 use std::time::Duration;
 
 /// For this long after its start, a pod may lack a usage sample without that being an error. It is twice the longest
 /// interval at which metrics-server usually samples.
 const FIRST_SAMPLE_WITHIN: Duration = Duration::from_secs(120);
-
-/// The metric for a signal without a value. It keeps the HPA from scaling down.
-pub(super) const UNKNOWN: Metric<'static> =
-    Metric::Invalid { reason: Reason::FailedGetExternalMetric, message: "there is no current reading" };
 
 /// One signal's latest reading, in the forms that a decision needs.
 pub(super) struct Source<'a> {
@@ -43,7 +39,7 @@ impl<'a> Source<'a> {
     /// Returns the source for a CPU or memory target.
     fn resource(resource: &'a ResourceSpec, spec: &SignalSpec, usage: Option<&'a UsageState>, now: Moment) -> Self {
         let mut report = unread_report(resource);
-        let mut metric = UNKNOWN;
+        let mut metric = Metric::Unknown;
         match usage {
             None => {}
             Some(usage) if now.since(usage.at) >= spec.usage_max_age => report.state = State::Stale,
@@ -58,7 +54,7 @@ impl<'a> Source<'a> {
                     container: resource.container.as_deref(),
                     target: resource.target,
                     pods: &usage.pods,
-                    usage: Ok(&usage.metrics),
+                    usage: &usage.metrics,
                 };
             }
         }
@@ -68,7 +64,7 @@ impl<'a> Source<'a> {
     /// Returns the source for a trigger, given its last poll. The source uses a current reading if there is one, then
     /// the fallback, and is otherwise unknown. An activation that the trigger has pushed counts in all three cases.
     pub(super) fn trigger(
-        trigger: &'a TriggerSpec,
+        trigger: &TriggerSpec,
         poll: &TriggerState,
         spec: &SignalSpec,
         current_pods: i32,
@@ -101,11 +97,11 @@ impl<'a> Source<'a> {
             report.unit = if reading.metric_type == MetricType::Value { Unit::Total } else { Unit::PerPod };
             report.value = Some(reading.value);
             report.target = Some(reading.target);
-            return Source { report, metric: external_metric(&trigger.name, reading, poll.ready), is_active };
+            return Source { report, metric: external_metric(reading, poll.ready), is_active };
         }
         if let Some(replicas) = fallback_pods {
             report.state = State::Fallback;
-            let metric = Metric::Replicas { name: &trigger.name, replicas };
+            let metric = Metric::Replicas(replicas);
             return Source { report, metric, is_active: replicas > 0 || poll.pushed };
         }
         report.state = match poll.value {
@@ -113,11 +109,11 @@ impl<'a> Source<'a> {
             Some(Ok(_)) => State::Stale,
             None => State::Unread,
         };
-        Source { report, metric: UNKNOWN, is_active: poll.pushed }
+        Source { report, metric: Metric::Unknown, is_active: poll.pushed }
     }
 
     /// Adds the HPA's result for this signal to the report.
-    pub(super) fn record_proposal(&mut self, proposal: &Result<Proposal, MetricError>, now: Moment) {
+    pub(super) fn record_proposal(&mut self, proposal: &Result<Proposal, String>, now: Moment) {
         self.report.pods = proposal.as_ref().ok().map(|proposal| proposal.replicas.max(0));
         // The HPA computes a value only for CPU and memory. A trigger's report already has its value.
         if self.report.state != State::Measured {
@@ -134,7 +130,7 @@ impl<'a> Source<'a> {
             Err(_) if self.awaits_first_sample(now) => self.report.state = State::Unread,
             Err(error) => {
                 self.report.state = State::Failing;
-                self.report.error = Some((*error.message).into());
+                self.report.error = Some(error.as_str().into());
             }
         }
     }
@@ -169,7 +165,7 @@ fn unread_report(spec: &ResourceSpec) -> SignalDemand {
 }
 
 /// Converts a trigger's reading into an external metric. `ready` is the number of ready pods at the poll.
-fn external_metric<'a>(name: &'a str, reading: &TriggerValue, ready: u32) -> Metric<'a> {
+fn external_metric(reading: &TriggerValue, ready: u32) -> Metric<'static> {
     // A tiny target must not be rounded to zero.
     let milli_target = to_milli(reading.target).max(1);
     let target = match reading.metric_type {
@@ -178,7 +174,7 @@ fn external_metric<'a>(name: &'a str, reading: &TriggerValue, ready: u32) -> Met
     };
     // A `Value` target multiplies the ready pods, so with none it could never ask for a pod.
     let ready = Some(i32::try_from(ready.max(1)).unwrap_or(i32::MAX));
-    Metric::Total { kind: TotalKind::External, name, target, value: Ok(to_milli(reading.value).max(0)), ready }
+    Metric::Total { target, value: to_milli(reading.value).max(0), ready }
 }
 
 /// Converts a number to thousandths, in which the HPA calculates.

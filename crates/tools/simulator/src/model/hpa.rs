@@ -19,12 +19,7 @@ pub struct HpaSync {
     pub at: Duration,
     /// The pods and nodes that it found.
     pub before: State,
-    /// What the metric asked for, unless it failed or was not read.
-    pub proposal: Option<hpa::Proposal>,
-    /// The count afterwards.
-    pub replicas: u32,
-    /// The controller's status afterwards.
-    pub status: hpa::Status,
+    pub synced: hpa::Synced,
 }
 
 /// The scaling metric's value per ready pod. The load is shared equally.
@@ -118,19 +113,13 @@ impl Hpa {
         let Usage { pods: listed, metrics } = meter.usage(cluster);
         let samples: hpa::Samples;
         let metric = if let Some(target) = pods.cpu_target {
-            hpa::Metric::Resource {
-                resource: Resource::Cpu,
-                container: None,
-                target,
-                pods: &listed,
-                usage: Ok(&metrics),
-            }
+            hpa::Metric::Resource { resource: Resource::Cpu, container: None, target, pods: &listed, usage: &metrics }
         } else {
             let value = meter.per_pod(cluster.counts.ready);
             let sample = |of: &PodMetrics| (of.name.clone(), hpa::Sample { value, at: of.at, window: of.window });
             samples = metrics.iter().map(sample).collect();
             let target = (revision.scale.target * 1000.0).round() as i64;
-            hpa::Metric::Pods { name: "requests", target, pods: &listed, samples: Ok(&samples) }
+            hpa::Metric::Pods { target, pods: &listed, samples: &samples }
         };
         let spec = hpa::Spec {
             min: revision.bounds.min_scale.max(1),
@@ -138,16 +127,9 @@ impl Hpa {
             metrics: &[metric],
             behavior: settings.behavior.as_ref(),
         };
-        let scale = hpa::Scale::of(cluster.wanted.cast_signed());
-        let synced = self.controller.sync(&spec, &settings.controller, Ok(scale), |_| Ok(()), cluster.now());
-        let replicas = synced.written.map_or(cluster.wanted, i32::unsigned_abs);
-        self.last = Some(HpaSync {
-            replicas,
-            at: elapsed(cluster.step),
-            before: cluster.state(0.0),
-            proposal: synced.proposals.into_iter().flatten().next(),
-            status: self.controller.status.clone(),
-        });
+        let synced = self.controller.sync(&spec, &settings.controller, cluster.wanted.cast_signed(), cluster.now());
+        let replicas = synced.replicas.unsigned_abs();
+        self.last = Some(HpaSync { at: elapsed(cluster.step), before: cluster.state(0.0), synced });
         cluster.scale(replicas, &[]);
     }
 }

@@ -127,7 +127,6 @@ fn hpa(document: &Document) -> Result<Hpa, InputError> {
             downscale_window: span("hpa.downscale-stabilization", controller.downscale_window)?,
             cpu_initialization: span("hpa.cpu-initialization-period", controller.cpu_initialization)?,
             initial_readiness_delay: span("hpa.initial-readiness-delay", controller.initial_readiness_delay)?,
-            ..controller
         },
         behavior: document.has("behavior").then(behavior).transpose()?,
     })
