@@ -30,8 +30,6 @@ pub(crate) struct Judged {
     pub(crate) goal: f64,
     pub(crate) figures: Option<Summary>,
     pub(crate) verdict: Verdict,
-    /// The verdict as earlier versions wrote it to JSON: `None` unless it is met or missed.
-    met: Option<bool>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
@@ -241,7 +239,6 @@ impl Goal {
             goal: self.at_most,
             figures,
             verdict,
-            met: matches!(verdict, Verdict::Met | Verdict::Missed).then_some(verdict == Verdict::Met),
         }
     }
 

@@ -38,8 +38,8 @@ pub struct RevisionReport {
     pub(crate) doze: Option<DozeReport>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) needs: Option<NeedsReport>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) sleep: Option<SleepReport>,
+    /// The last wake-up and the next sleep.
+    pub sleep: SleepReport,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) capacity: Option<CapacityReport>,
 }
@@ -60,7 +60,7 @@ impl RevisionReport {
             signals: decider.signals_report().cloned(),
             doze: DozeReport::of(&decider.view, now),
             needs: NeedsReport::of(decider, deciders),
-            sleep: Some(SleepReport::of(decider, now)),
+            sleep: SleepReport::of(decider, now),
             capacity: CapacityReport::of(decider, now),
         }
     }
@@ -78,11 +78,6 @@ impl RevisionReport {
     /// Returns advice if the revision needs a concurrency limit or a target, and has neither.
     pub fn capacity(&self) -> Option<&CapacityReport> {
         self.capacity.as_ref()
-    }
-
-    /// Returns the last wake-up and the next sleep, or `None` if the report comes from an earlier release.
-    pub fn sleep(&self) -> Option<&SleepReport> {
-        self.sleep.as_ref()
     }
 }
 

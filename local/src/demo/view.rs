@@ -169,7 +169,7 @@ mod tests {
                 {"name":"d","phase":"terminating","address":"127.0.0.1:4","for_seconds":0.1,"start_took_seconds":0.2}],
         "mode":"panic","path":"activator","metric":"concurrency","target":2.8,"stable":3.24,
         "stable_window_seconds":6.0,"panic":8.1,"panic_window_seconds":1.0,"excess_burst_capacity":-12,
-        "trouble":null,"dropped_stats":0,
+        "trouble":null,"dropped_stats":0,"sleep":{"share_asleep":0},
         "decisions":[{"since_seconds":0.42,"last_seconds":0.42,"times":1,"wanted":4,"desired":4,"ready":2,
             "stable":3.24,"panic":8.1,"panic_mode":true,"path":"activator","limits":[{"limit":"panic-floor","from":3,"to":4}],"why":"because"}],
         "held":5,"oldest_held_seconds":0.1,"in_flight":8,"no_room":1}"#;

@@ -17,7 +17,7 @@ fn is_failing(view: &ServiceView) -> bool {
 }
 
 fn is_wanted_by_nobody(report: &RevisionReport, view: &ServiceView) -> bool {
-    let Some(sleep) = report.sleep() else { return false };
+    let sleep = &report.sleep;
     let is_idle = sleep.last_used_seconds.is_some_and(|seconds| seconds >= idle_time(&view.spec).as_secs_f64());
     is_idle && report.status.wanted > Some(0) && sleep.kept_by.is_none() && !view.is_kept_awake
 }

@@ -117,18 +117,17 @@ fn block(revision: &Revision, place: Place, route: Option<&ServiceRoute>) -> Str
 
 /// What woke it, when it sleeps, and what it takes.
 fn add_use(rows: &mut Rows, revision: &Revision) {
-    if let Some(sleep) = revision.sleep() {
-        if let Some(woken) = &sleep.woken {
-            rows.add("woken", &format!("{} ago by {}", span(woken.since_seconds), woken.by));
-        }
-        if let Some(seconds) = sleep.last_used_seconds {
-            rows.add("last used", &ago(seconds));
-        }
-        if let Some(seconds) = revision.awake_for_seconds {
-            rows.add("kept", &format!("by `zeroscale wake`, for another {}", rough_span(seconds)));
-        } else if let Some(seconds) = sleep.sleeps_in_seconds {
-            rows.add("sleeps in", &format!("about {}, if nothing uses it", rough_span(seconds)));
-        }
+    let sleep = &revision.sleep;
+    if let Some(woken) = &sleep.woken {
+        rows.add("woken", &format!("{} ago by {}", span(woken.since_seconds), woken.by));
+    }
+    if let Some(seconds) = sleep.last_used_seconds {
+        rows.add("last used", &ago(seconds));
+    }
+    if let Some(seconds) = revision.awake_for_seconds {
+        rows.add("kept", &format!("by `zeroscale wake`, for another {}", rough_span(seconds)));
+    } else if let Some(seconds) = sleep.sleeps_in_seconds {
+        rows.add("sleeps in", &format!("about {}, if nothing uses it", rough_span(seconds)));
     }
     if let Some(bytes) = revision.memory_bytes {
         rows.add("memory", &size(bytes));
@@ -198,7 +197,7 @@ pub(super) fn sample() -> Instance {
                 {"name":"shop-00001-b","phase":"starting","address":"127.0.0.1:0","for_seconds":0.1,"start_took_seconds":null}],
         "mode":"panic","path":"activator","metric":"concurrency","target":70.0,"stable":81.24,
         "stable_window_seconds":60.0,"panic":150.0,"panic_window_seconds":6.0,"excess_burst_capacity":-212,
-        "trouble":null,"dropped_stats":0,
+        "trouble":null,"dropped_stats":0,"sleep":{"share_asleep":0},
         "decisions":[{"since_seconds":8.0,"last_seconds":0.4,"times":4,"wanted":2,"desired":2,"ready":1,
             "stable":81.24,"panic":150.0,"panic_mode":true,"path":"activator","limits":[],"why":"because"}],
         "held":5,"oldest_held_seconds":0.1,"in_flight":8,"no_room":0}]}"#;

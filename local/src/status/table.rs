@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_instance_of_an_earlier_release_has_a_row_without_the_newer_figures() {
+    fn figures_that_are_unknown_are_dashes() {
         let expected = "\
 zeroscale 0.1.0, pid 17, up 75.2 s, listening on http://127.0.0.1:8080
 

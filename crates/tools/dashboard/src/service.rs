@@ -207,7 +207,7 @@ impl Service {
     }
 
     fn usage(&self) -> Usage {
-        let all = || self.revisions.iter().filter_map(|revision| revision.sleep());
+        let all = || self.revisions.iter().map(|revision| &revision.sleep);
         let kept_by = all().find_map(|sleep| sleep.kept_by.clone());
         let holds = self.revisions.iter().filter_map(|revision| revision.awake_for_seconds);
         let sleeps_in = all().filter_map(|sleep| sleep.sleeps_in_seconds).chain(holds).reduce(f64::max);
@@ -226,7 +226,7 @@ impl Service {
 
     pub(crate) fn details<'a>(&'a self, id: &'a str) -> Details<'a> {
         let outcomes = self.outcomes();
-        let wakes = self.revisions.iter().filter_map(|revision| revision.sleep()?.woken.as_ref());
+        let wakes = self.revisions.iter().filter_map(|revision| revision.sleep.woken.as_ref());
         let exits = self.revisions.iter().filter_map(|revision| revision.last_exit.as_ref());
         Details {
             row: self.row(id),

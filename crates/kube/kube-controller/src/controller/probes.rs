@@ -58,7 +58,6 @@ pub(super) async fn is_current(replica: &PodInfo, is_activator: bool) -> Option<
         }
         let mut client = connect_to_admin_port(replica).await?;
         let response = client.send(Request::get("/api-server")).await.ok()?;
-        // An activator of an earlier release responds with 404.
         Some(response.status() != StatusCode::SERVICE_UNAVAILABLE)
     };
     timeout(TIMEOUT, exchange).await.ok()?
@@ -90,7 +89,7 @@ async fn refresh(context: &Context, names: &Mutex<HashSet<Name>>, path: &str) ->
     old.symmetric_difference(&new).cloned().collect()
 }
 
-/// Returns `None` if the activator gives no list. One of an earlier release has no such route.
+/// Returns `None` if the activator gives no list.
 async fn names_from(activator: &PodInfo, path: &str) -> Option<Vec<Name>> {
     let mut client = connect_to_admin_port(activator).await?;
     let response = client.send(Request::get(path)).await.ok()?;

@@ -89,8 +89,8 @@ fn without_departing(activators: &Activators) -> Activators {
 /// Whether an activator was serving when it was listed, and still accepts connections now.
 fn still_accepts(listed: &PodInfo, current: &Activators) -> bool {
     let Some(pod) = current.all().find(|pod| is_same_endpoint(pod, listed)) else { return false };
-    // A terminating activator keeps its ports open until `release` marks it as unlisted. One of an earlier release,
-    // which lacks the readiness gate, or one with a short grace period might close them sooner.
+    // A terminating activator keeps its ports open until `release` marks it as unlisted. One without the
+    // readiness gate, or with a short grace period, might close them sooner.
     let waits_to_be_unlisted = pod.ready && pod.has_gate && !pod.is_hurried && !pod.unlisted;
     listed.is_serving() && (pod.is_serving() || waits_to_be_unlisted)
 }

@@ -46,7 +46,7 @@ pub struct PodInfo {
     pub node_is_down: bool,
     /// Its tolerations ask that it is never evicted from an unreachable node.
     pub stays_on_node: bool,
-    /// It has the readiness gate [`names::IN_SERVICE`], which activators of earlier releases lack.
+    /// It has the readiness gate [`names::IN_SERVICE`], which only activators have.
     pub has_gate: bool,
     /// The status of that condition.
     pub in_service: Option<bool>,

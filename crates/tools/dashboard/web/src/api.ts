@@ -240,7 +240,11 @@ concurrency: number | null,
 /**
  * The demand of CPU, memory and triggers at the last decision, if the revision scales on any.
  */
-signals?: SignalsReport | null, doze?: DozeReport | null, needs?: NeedsReport | null, sleep?: SleepReport | null, capacity?: CapacityReport | null,
+signals?: SignalsReport | null, doze?: DozeReport | null, needs?: NeedsReport | null,
+/**
+ * The last wake-up and the next sleep.
+ */
+sleep: SleepReport, capacity?: CapacityReport | null,
 /**
  * `namespace/name`.
  */
