@@ -1,5 +1,5 @@
-//! The variable `ZEROSCALE_URL_NAME`, in which every app finds each service. Its prefix keeps it apart from an app's own
-//! settings, such as `APP_URL` or `DATABASE_URL`, which a dotenv file would not replace.
+//! The variable `ZEROSCALE_URL_NAME`, in which every app finds each service. Its prefix keeps it apart from an app's
+//! own settings, such as `APP_URL` or `DATABASE_URL`, which a dotenv file would not replace.
 
 use super::manifest::Manifest;
 use super::mistakes::Mistake;
@@ -14,7 +14,7 @@ fn in_capitals(service: &str) -> String {
     service.to_ascii_uppercase().replace('-', "_")
 }
 
-/// Finds the references to a service's `ZEROSCALE_URL_NAME` in commands and values, where nothing sets that variable.
+/// Finds the references to `NAME_URL` in commands and values, where `NAME` is a service and nothing sets that variable.
 pub(super) fn without_prefix(manifest: &Manifest) -> Vec<Mistake> {
     let servers = std::collections::BTreeSet::from_iter(manifest.servers().map(|(name, _)| in_capitals(name)));
     let mut mistakes = Vec::new();

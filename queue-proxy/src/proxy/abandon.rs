@@ -75,7 +75,8 @@ impl Caller for AppCall<'_, '_> {
         if self.kind.runs_to_its_response(sidecar)
             && let Some(response) = awaited.finish(worker, deadline)
         {
-            let (sidecar, mut slot) = (sidecar.clone(), std::mem::take(slot));
+            let sidecar = sidecar.clone();
+            let mut slot = std::mem::take(slot);
             slot.count_as_direct();
             return worker.spawn(sidecar.clone().connections.track(async move {
                 let status = tokio::select! {

@@ -17,7 +17,8 @@ const SUPPORTED: &str = "use RSA of 2048 to 4096 bits, ECDSA P-256 or P-384, or 
 pub fn certified_key(chain: &[u8], key: &[u8]) -> Result<Arc<CertifiedKey>, String> {
     let chain_text = text(chain).map_err(|cause| format!("there is no certificate in its file: {cause}"))?;
     let key_text = text(key).map_err(|cause| format!("the key cannot be read: {cause}"))?;
-    let (chain, key) = (chain_text.as_bytes(), key_text.as_bytes());
+    let chain = chain_text.as_bytes();
+    let key = key_text.as_bytes();
     let parts = [("certificate", chain), ("key", key)];
     if let Some((part, _)) = parts.into_iter().find(|(_, pem)| pem.trim_ascii().is_empty()) {
         return Err(format!("there is no {part}: it is empty, missing or unreadable"));

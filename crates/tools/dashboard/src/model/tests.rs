@@ -15,9 +15,8 @@ fn revision(name: &str, changes: Value) -> Value {
         "revision": format!("shop/{name}"), "service": "web", "wanted": 1, "ready": 1, "pods": [pod("ready")],
         "mode": "stable", "path": "activator", "metric": "concurrency", "target": 7.0, "stable": 2.0, "panic": 3.0,
         "stable_window_seconds": 60.0, "panic_window_seconds": 6.0, "no_room": 0, "trouble": null, "decisions": [],
-        "request_rate": 10.0, "concurrency": 2.5, "excess_burst_capacity": -1,
-        "sleep": {"share_asleep": 0}, "dropped_stats": 0,
-        "held": 0, "in_flight": 0,
+        "request_rate": 10.0, "concurrency": 2.5, "excess_burst_capacity": -1, "dropped_stats": 0,
+        "held": 0, "in_flight": 0, "sleep": {"share_asleep": 0},
     });
     revision.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
     revision
