@@ -19,7 +19,7 @@ pub struct Entry<'a> {
     pub stat: Option<Numbers>,
 }
 
-/// The numbers of a [`Stat`].
+/// The numbers of a [`crate::stats::Stat`].
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Numbers {
     pub average_concurrency: f64,

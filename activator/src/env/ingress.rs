@@ -60,7 +60,7 @@ impl IngressSettings {
     }
 }
 
-/// Reads a list that trusts nobody if it is unset or invalid. [`super::read_settings`] reports an invalid list.
+/// Reads a list that trusts nobody if it is unset or invalid. [`super::read`] reports an invalid list.
 fn read_trusted_ranges(env: &Env, name: &str) -> Ranges {
     env.text(name).parse().unwrap_or_else(|_| Ranges::nobody())
 }

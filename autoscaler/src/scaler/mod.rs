@@ -87,7 +87,7 @@ pub struct Autoscaler {
 }
 
 impl Autoscaler {
-    /// Creates an autoscaler without revisions. [`run`] drives it.
+    /// Creates an autoscaler without revisions. [`crate::run`] drives it.
     pub fn new(config: Config) -> Autoscaler {
         let deciders = Arc::new(Mutex::new(Deciders::new(config.history_bytes_max)));
         Autoscaler {

@@ -1,5 +1,5 @@
 //! Scheduled minimum scale: a pod count between two cron expressions in a time zone. The decision
-//! sees only the resulting [`policy::scaling::limit::Overrides`].
+//! sees only the resulting minimum.
 
 use jiff::Timestamp;
 use model::moment::Moment;

@@ -1,4 +1,4 @@
-//! Serves `GET /record` as an endless stream of JSON lines. [`Ask::parse`] reads the query.
+//! Serves `GET /record` as an endless stream of JSON lines. `Ask::parse` reads the query.
 
 use crate::Autoscaler;
 use crate::scaler::recording::Ask;

@@ -63,7 +63,7 @@ impl Ask {
         Ok(ask)
     }
 
-    /// Formats the query that [`Ask::parse`] accepts.
+    /// Formats the query that `Ask::parse` accepts.
     pub fn query(&self) -> String {
         let services = self.services.iter().map(|name| format!("&service={name}"));
         format!("file-bytes={}{}", self.file_bytes, services.collect::<String>())

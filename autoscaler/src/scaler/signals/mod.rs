@@ -41,7 +41,7 @@ impl Autoscaler {
     }
 
     /// Stores a reading for the next decision. A reading that wakes the revision makes it due at once.
-    /// [`run`](super::run) then evaluates it, while a simulation must call [`Autoscaler::decide`].
+    /// [`crate::run`] then evaluates it, while a simulation must call [`Autoscaler::evaluate_due`].
     pub fn observe(&self, revision: &RevisionId, reading: &Reading, now: Moment) {
         let mut deciders = self.deciders.lock();
         if let Some(signals) = deciders.unclaimed_signals.get_mut(revision) {

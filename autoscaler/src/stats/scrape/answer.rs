@@ -24,9 +24,9 @@ pub enum Fault {
     Mesh,
     /// Any other unsuccessful status. Redirects are not followed.
     Status,
-    /// The content type is not [`CONTENT_TYPE`].
+    /// The content type is not `CONTENT_TYPE`.
     ContentType,
-    /// The body exceeds [`BODY_BYTES_MAX`]. Strict mode truncates it instead, as Knative does.
+    /// The body exceeds `BODY_BYTES_MAX`. Strict mode truncates it instead, as Knative does.
     TooLong,
     /// The body cannot be decoded.
     Format,
@@ -106,7 +106,7 @@ pub fn check_head(status: StatusCode, headers: &HeaderMap) -> Result<(), Fault> 
     }
 }
 
-/// Decodes a response body. Callers need to read at most one byte beyond [`BODY_BYTES_MAX`].
+/// Decodes a response body. Callers need to read at most one byte beyond `BODY_BYTES_MAX`.
 ///
 /// # Errors
 /// [`Fault::TooLong`] and [`Fault::Format`].

@@ -1,7 +1,7 @@
 //! Zeroscale's decisions as pure functions and state machines.
 //!
 //! This crate has no I/O, clock, lock, log or randomness. Callers pass in the time
-//! ([`moment::Moment`]) and random draws, so every decision can be replayed.
+//! ([`model::moment::Moment`]) and random draws, so every decision can be replayed.
 //!
 //! [`scaling::evaluate`] shows one scaling decision from start to end, and [`admission::admit`] the request queue.
 

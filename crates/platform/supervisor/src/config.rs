@@ -28,7 +28,7 @@ pub struct Config {
     pub apps: Vec<App>,
     /// Passed on in every snapshot.
     pub routes: Routes,
-    /// Most pods of all services together, terminating ones included; 0 = [`crate::HARD_MAX_PODS`].
+    /// Most pods of all services together, terminating ones included; 0 = `HARD_MAX_PODS`.
     pub max_pods: u32,
     pub reaper: ReaperCommand,
     /// Pauses between failed starts.

@@ -145,7 +145,7 @@ impl Control {
         self.registry.lock().histories.clone()
     }
 
-    /// What a pod of each revision waits for, as a clause. [`History::obstacle`] comes before a probe.
+    /// What a pod of each revision waits for, as a clause. Its container's obstacle comes before a probe.
     pub fn obstacles(&self) -> BTreeMap<RevisionId, String> {
         let registry = self.registry.lock();
         let of_pods = registry.obstacles.values().cloned();
@@ -169,7 +169,7 @@ impl Control {
         }
     }
 
-    /// Sets [`History::obstacle`], and returns whether it has changed.
+    /// Sets what a revision's container waits for, and returns whether it has changed.
     pub fn set_obstacle(&self, revision: &RevisionId, obstacle: Option<String>) -> bool {
         let mut registry = self.registry.lock();
         let history = registry.histories.entry(revision.clone()).or_default();

@@ -23,7 +23,7 @@ const CUT: u16 = 500;
 const SWITCHED: u16 = 101;
 const OK: u16 = 200;
 
-/// Follows a request to its last byte. Dropping it without [`RequestTelemetry::finish`] records a
+/// Follows a request to its last byte. Dropping it without `finish` records a
 /// client disconnect.
 #[must_use = "dropping it records a client disconnect"]
 pub struct RequestTelemetry {
@@ -174,7 +174,7 @@ impl RequestTelemetry {
         }
     }
 
-    /// [`RequestTelemetry::marked`] for one header.
+    /// Records a header that the proxy has added, for the request log.
     #[inline]
     pub fn note_header(&mut self, name: &str, value: &[u8]) {
         if let Some(Live { logged: Some(captured), inner, .. }) = self.live.as_deref_mut()
@@ -263,7 +263,7 @@ impl RequestTelemetry {
         self.answered_at(status, clock::now());
     }
 
-    /// [`RequestTelemetry::answered`] without reading the clock.
+    /// Records a response head that has arrived at `at`.
     pub fn answered_at(&mut self, status: u16, at: Moment) {
         let Some(live) = &mut self.live else { return };
         live.response_head = live.response_head.or(NonZeroU16::new(status).map(|status| (at, status)));

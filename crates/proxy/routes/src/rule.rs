@@ -263,12 +263,12 @@ pub struct Backend {
 pub enum Target {
     /// A revision that we scale: its requests are held, limited and counted.
     Revision(RevisionId),
-    /// An entry of [`crate::RouteConfig::upstreams`].
+    /// An entry of [`crate::config::RouteConfig::upstreams`].
     Upstream(Arc<str>),
     /// The routes of another of our ports, without a trip through the network. They may not
     /// lead to a port again.
     Port {
-        /// Its key in [`crate::RouteConfig::ports`].
+        /// Its key in [`crate::config::RouteConfig::ports`].
         number: u16,
         /// The host to look up there, in place of the request's.
         host: Option<Arc<str>>,

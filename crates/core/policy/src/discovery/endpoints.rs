@@ -46,7 +46,7 @@ pub(crate) const LEFT_AFTER: Duration = Duration::from_secs(10);
 ///
 /// The position determines which pods this activator sends requests to. A Knative activator that the Endpoints no
 /// longer list keeps its old share of the pods forever. The default mode instead takes a small share of every pod after
-/// [`LEFT_AFTER`].
+/// `LEFT_AFTER`.
 #[derive(Clone, Debug)]
 pub struct Seat {
     /// This activator's IP address.

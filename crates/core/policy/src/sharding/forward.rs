@@ -62,7 +62,7 @@ impl<T> Outbox<T> {
         self.insert(Parcel { load: item, failed_attempts: 0, due: now })
     }
 
-    /// Queues an item that is due after [`PAUSE`].
+    /// Queues an item that is due after `PAUSE`.
     ///
     /// # Errors
     /// As [`Outbox::put`].

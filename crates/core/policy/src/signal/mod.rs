@@ -2,7 +2,8 @@
 //!
 //! A [`SignalSpec`] defines what a revision scales on, and [`Reading`]s bring the values. The platform sends both to
 //! the autoscaler, separately from its snapshots. [`Signals`] keeps the latest readings.
-//! [`crate::evaluate::evaluate_with_signals`] turns them into a pod count, and explains that count with a [`Demand`].
+//! [`crate::scaling::evaluate::evaluate_with_signals`] turns them into a pod count, and explains that count with a
+//! [`Demand`].
 
 mod combine;
 mod demand;

@@ -26,7 +26,7 @@ macro_rules! keys {
             old: keys!(@old $($old)?),
         };)*
 
-        /// All keys except [`PROGRESS_DEADLINE`].
+        /// All keys except `PROGRESS_DEADLINE`.
         pub const ALL: &[Key] = &[$($constant),*];
     };
     (@old) => { None };

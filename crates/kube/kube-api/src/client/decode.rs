@@ -38,7 +38,7 @@ impl Raw {
         serde_json::from_str(self.json.get()).ok()
     }
 
-    /// Like [`Raw::decode`], but counts and logs an undecodable object.
+    /// Decodes the object, or counts and logs it as undecodable.
     pub fn decode_or_note<K: DeserializeOwned>(&self, kind: &str) -> Option<K> {
         let object = self.decode();
         if object.is_none() {

@@ -1,6 +1,6 @@
 //! Which activator ports a service may get, so that few port ranges open them. No I/O.
 //!
-//! EKS's policy agent keeps 24 port entries for each caller. So one range opens [`SHARED`] to the default callers, and
+//! EKS's policy agent keeps 24 port entries for each caller. So one range opens `SHARED` to the default callers, and
 //! a service that admits fewer gets a port above it, which is closed until its own rule exists.
 //!
 //! If two rows of one namespace meet, both take the next free ports, and each new service can then add an entry. A

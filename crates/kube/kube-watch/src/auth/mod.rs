@@ -148,7 +148,10 @@ impl Authenticator {
         !self.cluster.pods.find(Key::new(address.to_canonical())).is_empty()
     }
 
-    /// [`Authenticator::verify`] for a caller at this address, whose bad tokens then delay only its own calls.
+    /// The pod that the `authorization` header proves. A bad token delays only the calls from `peer`.
+    ///
+    /// # Errors
+    /// The status to respond with. The rejection has been counted.
     pub async fn verify_from(&self, headers: &http::HeaderMap, peer: IpAddr) -> Result<Caller, Status> {
         let pod = self.pod(headers, peer.to_canonical()).await.map_err(Rejection::count)?;
         Ok(Caller { pod, cluster: self.cluster.clone() })

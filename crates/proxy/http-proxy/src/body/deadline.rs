@@ -114,7 +114,7 @@ impl Deadlines {
         }
     }
 
-    /// [`Deadlines::answered`] without reading the clock.
+    /// Cancels the first-byte timeout.
     pub fn answered_at(&mut self, at: Instant) {
         self.first_byte = None;
         self.last_write = at;

@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
-/// The value of [`KUBELET_PROBE`] that keeps a sidecar from counting a request.
+/// The value of `K-Kubelet-Probe` that keeps a sidecar from counting a request.
 pub const WARM_UP: HeaderValue = HeaderValue::from_static("warm-up");
 /// The first request faults pages in, and later ones reach the code of a warm cache.
 const ROUNDS: usize = 3;

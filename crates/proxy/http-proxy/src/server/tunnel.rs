@@ -107,8 +107,8 @@ pub fn open_tunnel(
     }
 }
 
-/// [`join`], but a timeout first signals `timed_out` and allows [`LAST_WORDS`]
-/// for the closing handshake.
+/// Copies until both sides close or a timeout passes. A half-close is forwarded. A timeout first signals `timed_out`
+/// and allows [`LAST_WORDS`] for the closing handshake.
 async fn relay<P>(
     client: OnUpgrade,
     mut pod: P,

@@ -237,7 +237,7 @@ impl Admission {
         self.change_pod(key, |pod| pod.suspended = true);
     }
 
-    /// Suspends a pod if [`may_eject`] allows it. Returns false otherwise, or if the pod is already suspended.
+    /// Suspends a pod if `may_eject` allows it. Returns false otherwise, or if the pod is already suspended.
     pub fn eject_pod(&mut self, key: PodKey, kind: FailureKind) -> bool {
         let is_allowed = may_eject(kind, self.pod_order.len(), self.count(Group::Suspended));
         if !is_allowed || !self.holds(key) || self.is_suspended(key) {

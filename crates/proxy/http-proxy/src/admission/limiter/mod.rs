@@ -136,8 +136,8 @@ impl Limiter {
         look(&self.shared.state.lock().admission)
     }
 
-    /// Like [`Limiter::some_free`], but also returns 1 once it is the turn of a request that has been waiting at an
-    /// activator `since` then. See [`Admission::is_turn_of`].
+    /// Waits until a slot is free, and returns the number of free slots without taking one. It also returns 1 once it
+    /// is the turn of a request that has been waiting at an activator `since` then. See [`Admission::is_turn_of`].
     pub async fn await_offer(&self, since: Option<Moment>) -> u64 {
         let _watcher = Watcher::of(&self.shared.watchers);
         let has_turn = |since: Moment| {

@@ -128,7 +128,7 @@ where
         Call { start: start.map(Some), ..Call::sent(head.method.clone()) }
     }
 
-    /// [`Connection::begin`] on a connection that may be stale.
+    /// Begins a call on a connection that may be stale.
     pub fn begin_if_open(&mut self, head: &RequestHead, body: Unsent<B>, hold: Hold) -> Call<B> {
         // On a new TLS connection, waiting input is a session ticket.
         if !self.0.socket.is_plaintext() || !self.is_stale() {

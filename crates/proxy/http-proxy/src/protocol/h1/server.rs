@@ -101,7 +101,7 @@ pub enum End<T> {
     Upgraded,
     /// The client sent the HTTP/2 preface, which is still unread.
     Http2(Upgraded),
-    /// The request is queued. Continue with [`resume_connection`].
+    /// The request is queued. Continue with `resume_connection`.
     Held(Parked<T>),
 }
 
