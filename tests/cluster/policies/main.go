@@ -10,10 +10,10 @@ import (
 	"github.com/cloudnativelabs/kube-router/v2/pkg/controllers/netpol"
 	"github.com/cloudnativelabs/kube-router/v2/pkg/healthcheck"
 	"github.com/cloudnativelabs/kube-router/v2/pkg/options"
-	"github.com/cloudnativelabs/kube-router/v2/pkg/utils"
-	core "k8s.io/api/core/v1"
+	"github.com/cloudnativelabs/kube-router/v2/pkg/svcip"
 	"k8s.io/client-go/informers"
 	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/tools/clientcmd"
 )
 
@@ -24,31 +24,28 @@ func must[T any](value T, err error) T {
 	return value
 }
 
-// ipv6Sets keeps the IPv6 sets in the IPv4 handler. kube-router's own IPv6
-// handler gives them a prefix that its rules lack, so that no rule loads.
-type ipv6Sets struct{ utils.IPSetHandler }
-
-func (sets ipv6Sets) RefreshSet(name string, entries [][]string, kind string) {
-	isNew := sets.Get(name) == nil
-	sets.IPSetHandler.RefreshSet(name, entries, kind)
-	if set := sets.Get(name); isNew {
-		set.Options = append(set.Options, "family", "inet6")
-	}
+// watched gives the controller its informers.
+type watched struct {
+	informers.SharedInformerFactory
 }
 
-// Restore is left to the IPv4 handler, which writes all sets.
-func (ipv6Sets) Restore() error { return nil }
+func (w watched) Pods() cache.SharedIndexInformer       { return w.Core().V1().Pods().Informer() }
+func (w watched) Namespaces() cache.SharedIndexInformer { return w.Core().V1().Namespaces().Informer() }
+func (w watched) NetworkPolicies() cache.SharedIndexInformer {
+	return w.Networking().V1().NetworkPolicies().Informer()
+}
 
 func main() {
 	client := must(kubernetes.NewForConfig(must(clientcmd.BuildConfigFromFlags("", os.Args[1]))))
 	config := options.NewKubeRouterConfig()
-	config.HostnameOverride, config.ClusterIPCIDRs = os.Args[2], strings.Split(os.Args[3], ",")
-	config.EnableIPv4, config.EnableIPv6, config.NodePortRange = true, true, "30000-32767"
+	config.HostnameOverride, config.EnableIPv4, config.EnableIPv6 = os.Args[2], true, true
+	ranges := must(svcip.NewValidator(svcip.Config{ClusterIPCIDRs: strings.Split(os.Args[3], ","), EnableIPv4: true, EnableIPv6: true}))
 
-	factory := informers.NewSharedInformerFactory(client, 0)
-	pods := factory.Core().V1().Pods().Informer()
-	namespaces := factory.Core().V1().Namespaces().Informer()
-	policies := factory.Networking().V1().NetworkPolicies().Informer()
+	// A factory starts only the informers that were asked for.
+	factory := watched{informers.NewSharedInformerFactory(client, 0)}
+	factory.Pods()
+	factory.Namespaces()
+	factory.NetworkPolicies()
 	never := make(chan struct{})
 	factory.Start(never)
 	factory.WaitForCacheSync(never)
@@ -57,11 +54,7 @@ func main() {
 	if err != nil {
 		panic(err)
 	}
-	sets[core.IPv6Protocol] = ipv6Sets{sets[core.IPv4Protocol]}
-	controller := must(netpol.NewNetworkPolicyController(client, config, pods, policies, namespaces, &sync.Mutex{}, tables, sets))
-	must(pods.AddEventHandler(controller.PodEventHandler))
-	must(namespaces.AddEventHandler(controller.NamespaceEventHandler))
-	must(policies.AddEventHandler(controller.NetworkPolicyEventHandler))
+	controller := must(netpol.NewNetworkPolicyController(client, config, factory, &sync.Mutex{}, nil, tables, sets, ranges, nil))
 
 	// The controller blocks until each heartbeat is read.
 	heartbeats := make(chan *healthcheck.ControllerHeartbeat)
