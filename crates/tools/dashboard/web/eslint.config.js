@@ -10,7 +10,7 @@ export default defineConfig(
   { files: ["**/*.js"], languageOptions: { globals: { ...globals.node, ...globals.browser } } },
   {
     files: ["**/*.ts", "**/*.tsx"],
-    extends: [ts.configs.strictTypeChecked, hooks.configs["recommended-latest"]],
+    extends: [ts.configs.strictTypeChecked, hooks.configs.flat["recommended-latest"]],
     languageOptions: { parserOptions: { projectService: true } },
     rules: {
       "@typescript-eslint/no-confusing-void-expression": ["error", { ignoreArrowShorthand: true }],
