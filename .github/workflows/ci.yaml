@@ -32,7 +32,7 @@ jobs:
     timeout-minutes: ${{ matrix.part == 'nodes' && 360 || 90 }}
     container:
       # The scripts install Debian's packages, as root.
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # The test cluster creates namespaces and cgroups, and its containerd cannot keep layers on an overlay.
       options: --privileged --cgroupns=host --init --volume /tmp
     steps:
@@ -43,11 +43,14 @@ jobs:
           fetch-depth: ${{ matrix.part == 'upgrade' && '0' || '1' }}
       - uses: actions/setup-node@v5
         with:
-          node-version: 20
+          node-version: 26
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
       - uses: actions/setup-go@v6
         if: contains(fromJSON('["api-server", "cluster", "nodes", "upgrade"]'), matrix.part)
         with:
-          go-version: stable
+          go-version: '1.27'
           cache: false
       - uses: mamba-org/setup-micromamba@v2
         with:

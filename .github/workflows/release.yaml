@@ -38,7 +38,7 @@ jobs:
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 90
     # Its glibc is the oldest that the packages run on, and the one in the images.
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     steps:
       - uses: actions/checkout@v5
         with:
@@ -61,7 +61,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 40
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # The test cluster creates namespaces and cgroups, and its containerd cannot keep layers on an overlay.
       options: --privileged --cgroupns=host --init --volume /tmp
     steps:
@@ -70,7 +70,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: stable
+          go-version: '1.27'
           cache: false
       - uses: mamba-org/setup-micromamba@v2
         with:

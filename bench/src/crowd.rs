@@ -32,7 +32,9 @@ pub(crate) fn connected(to: SocketAddr, number: usize) -> anyhow::Result<TcpStre
 pub(crate) fn tls_config(folder: &Path) -> anyhow::Result<Arc<ClientConfig>> {
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_file(folder.join("tls.crt"))?)?;
-    Ok(Arc::new(ClientConfig::builder().with_root_certificates(roots).with_no_client_auth()))
+    let builder =
+        ClientConfig::builder_with_provider(runtime::tls::provider().into()).with_safe_default_protocol_versions()?;
+    Ok(Arc::new(builder.with_root_certificates(roots).with_no_client_auth()))
 }
 
 /// This many connections, each idle after one request.

@@ -37,7 +37,10 @@ mod training;
 mod turns;
 mod websocket;
 
+// Only `benches/micro` uses it, but a development dependency cannot be optional.
 use anyhow::Context;
+#[cfg(feature = "micro")]
+use criterion as _;
 use load::Plan;
 use options::{HELP, Options};
 use session::Session;

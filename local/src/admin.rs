@@ -34,7 +34,6 @@ pub(crate) use report::Source;
 use runtime::net::accept;
 use runtime::shutdown::Shutdown;
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -196,7 +195,7 @@ async fn connection(stream: UnixStream, source: Arc<Source>, actions: Option<&Ac
                 return Ok(response.map(Either::Left));
             }
             let response = admin::respond(&*source, request.method(), uri).await;
-            Ok::<_, Infallible>(response.unwrap_or_else(|| not_found().map(Either::Left)))
+            Ok::<_, !>(response.unwrap_or_else(|| not_found().map(Either::Left)))
         }
     });
     let mut builder = http1::Builder::new();

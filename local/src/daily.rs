@@ -8,7 +8,6 @@ use crate::instance::logs::{Entry, Page};
 use anyhow::{anyhow, bail, ensure};
 use http::{Method, StatusCode};
 use input::printable;
-use std::convert::Infallible;
 use std::io::{self, Write};
 use std::time::Duration;
 
@@ -151,7 +150,7 @@ async fn act(action: Action, ActionFlags { name, admin }: &ActionFlags, query: &
     let path = format!("/services/{name}/{}{query}", action.name());
     let response = tokio::select! {
         response = client::request(port, Method::POST, &path) => response?,
-        never = tell_what_it_waits_for(action, port, name), if action != Action::ForceSleep => match never {},
+        never = tell_what_it_waits_for(action, port, name), if action != Action::ForceSleep => never,
     };
     let (status, body) = response.ok_or_else(|| anyhow!("the instance has exited"))?;
     let text = printable(String::from_utf8_lossy(&body).trim_end());
@@ -162,7 +161,7 @@ async fn act(action: Action, ActionFlags { name, admin }: &ActionFlags, query: &
 }
 
 /// Reports once why the service's pods have not stopped yet.
-async fn tell_what_it_waits_for(action: Action, port: &Port, name: &str) -> Infallible {
+async fn tell_what_it_waits_for(action: Action, port: &Port, name: &str) -> ! {
     let path = format!("/services/{name}/drain");
     let text = loop {
         tokio::time::sleep(ASK_EVERY).await;
@@ -212,7 +211,8 @@ fn print(pages: &[(Port, Page)]) -> io::Result<()> {
     let mut out = io::BufWriter::new(io::stdout().lock());
     let zone = jiff::tz::TimeZone::system();
     for line in lines {
-        let time = jiff::Timestamp::from_millisecond(line.unix_millis).unwrap_or_default().to_zoned(zone.clone());
+        let time =
+            jiff::Timestamp::from_millisecond(line.unix_millis).unwrap_or_default().to_zoned_datetime(zone.clone());
         writeln!(out, "{} {} | {}", time.strftime("%b %d %H:%M:%S"), printable(&line.pod), printable(&line.text))?;
     }
     out.flush()

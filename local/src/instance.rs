@@ -121,7 +121,7 @@ impl Instance {
                 tracing::error!(error, "zeroscale cannot continue");
                 None
             }
-            never = state.keep(&autoscaler) => match never {},
+            never = state.keep(&autoscaler) => never,
         };
         let _ = sd_notify::notify(&[NotifyState::Stopping]);
         // After a failure the apps still get TERM and time to save their state.

@@ -14,7 +14,6 @@ use runtime::net::listen;
 use runtime::signals::{Ending, Signals};
 use runtime::telemetry::log_writer;
 pub(crate) use sources::Sources;
-use std::convert::Infallible;
 use std::io::Write;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::os::unix::process::CommandExt;
@@ -74,7 +73,7 @@ pub(crate) fn main(flags: &UiFlags) -> ExitCode {
 ///
 /// # Errors
 /// When the address is taken, or the sources cannot be looked up at the start.
-pub(crate) async fn serve(address: SocketAddr, sources: Sources, open: bool) -> anyhow::Result<Infallible> {
+pub(crate) async fn serve(address: SocketAddr, sources: Sources, open: bool) -> anyhow::Result<!> {
     let listener = listen::listen(address).with_context(|| format!("cannot listen on {address} (--listen)"))?;
     let found = sources.find().await?;
     let dashboard = Dashboard::new(sources.namespace())?;

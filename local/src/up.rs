@@ -144,7 +144,7 @@ pub(crate) fn check(flags: &UpFlags) -> ExitCode {
     let defaults = flags.defaults();
     let errors = defaults.errors();
     if !errors.is_empty() {
-        fail(&errors);
+        errors.iter().for_each(|error| report!("{error}"));
         return ExitCode::from(crate::EXIT_USAGE);
     }
     let mut containers = Described::default();

@@ -7,7 +7,6 @@ use http_proxy::client::Pool;
 use http_proxy::server::downstream::Downstream;
 use http_proxy::server::serve::dismissal::Dismissal;
 use runtime::clock;
-use std::convert::Infallible;
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -17,7 +16,7 @@ const PROXY_DELAY: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// Closes the direct connections early in a drain, and whenever the app has gone.
-pub(crate) async fn run(sidecar: &Sidecar, pool: &Pool) -> Infallible {
+pub(crate) async fn run(sidecar: &Sidecar, pool: &Pool) -> ! {
     // An app with a hook of its own may be gone long before the quiet period ends.
     let in_drain = async {
         sidecar.terminated.cancelled().await;
@@ -28,7 +27,7 @@ pub(crate) async fn run(sidecar: &Sidecar, pool: &Pool) -> Infallible {
     never
 }
 
-async fn watch_app(sidecar: &Sidecar, pool: &Pool) -> Infallible {
+async fn watch_app(sidecar: &Sidecar, pool: &Pool) -> ! {
     loop {
         pool.refused().await;
         // The pool also connects to other ports, for probes.

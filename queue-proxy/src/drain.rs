@@ -10,7 +10,6 @@ use crate::last_resort;
 use crate::sidecar::Sidecar;
 use http_proxy::server::tunnel;
 use runtime::shutdown::Shutdown;
-use std::convert::Infallible;
 use std::future::pending;
 use std::pin::pin;
 use std::time::Duration;
@@ -24,12 +23,12 @@ const SIDE_PORT_TIMEOUT: Duration = Duration::from_millis(200);
 const STREAMS_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Waits for a drain, and keeps it from lasting for ever. Never returns.
-pub(crate) async fn limit(sidecar: &Sidecar, shutdown: &Shutdown) -> Infallible {
+pub(crate) async fn limit(sidecar: &Sidecar, shutdown: &Shutdown) -> ! {
     shutdown.draining().await;
     let config = &sidecar.config;
     if config.embedded {
         end_tunnels_and_streams(sidecar).await;
-        return pending().await;
+        pending::<!>().await;
     }
     let only_streams_left = async {
         wait_until_only_streams_are_left(sidecar).await;

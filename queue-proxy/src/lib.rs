@@ -130,7 +130,7 @@ pub async fn run(mut config: Config, mut sockets: Sockets, links: Links, shutdow
         };
         tokio::select! {
             () = drained => {}
-            never = drain::limit(&sidecar, &shutdown) => match never {},
+            never = drain::limit(&sidecar, &shutdown) => never,
         }
         let _ = sidecar.drain_finished.set(());
         drain::close_side_ports(&side_ports).await;
@@ -237,7 +237,7 @@ async fn serve_main(
     let closing_when_quiet = async {
         tokio::select! {
             () = drain::wait_until_port_may_close(sidecar, shutdown) => {}
-            never = dismiss::run(sidecar, worker.pool()), if sidecar.config.is_injected() => match never {},
+            never = dismiss::run(sidecar, worker.pool()), if sidecar.config.is_injected() => never,
         }
         sidecar.connections.drain();
     };

@@ -168,7 +168,7 @@ fn apply_verdict(
     let mut response =
         reject::by_policy(session, Refusal::because(ReasonCode::Unauthorized, "the client must sign in"));
     if let Some(sign_in_url) = &auth.sign_in
-        && let Ok(location) = HeaderValue::try_from(variables::expand(sign_in_url, head))
+        && let Ok(location) = HeaderValue::try_from(variables::expand(sign_in_url, head).into_bytes())
     {
         *response.status_mut() = StatusCode::FOUND;
         response.headers_mut().insert(LOCATION, location);

@@ -153,9 +153,8 @@ fn redirect_to_https(session: &Session, port: Option<&PortTable>, head: &Request
         None | Some(443) => String::new(),
         Some(number) => format!(":{number}"),
     };
-    let location =
-        if host.is_empty() { None } else { format!("https://{host}{port_suffix}{}", head.target()).parse().ok() };
-    let fields = location.map(|location: HeaderValue| (LOCATION, location));
+    let location = HeaderValue::try_from(format!("https://{host}{port_suffix}{}", head.target()).into_bytes());
+    let fields = location.ok().filter(|_| !host.is_empty()).map(|location| (LOCATION, location));
     Box::new(respond::local(session, ReasonCode::Redirect, StatusCode::PERMANENT_REDIRECT, fields, String::new()))
 }
 

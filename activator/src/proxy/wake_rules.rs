@@ -64,7 +64,7 @@ fn header_text<'h>(head: &'h RequestHead, name: &str) -> Option<&'h str> {
 pub(super) fn static_response(session: &Session, response: &StaticResponse) -> Response<Body> {
     let StaticResponse { status, content_type, body, .. } = response;
     let status = status.and_then(|status| StatusCode::from_u16(status).ok()).unwrap_or_default();
-    let content_type = content_type.as_ref().and_then(|value| value.parse().ok());
+    let content_type = content_type.as_ref().and_then(|value| value.as_bytes().try_into().ok());
     let headers = [(CONTENT_TYPE, content_type.unwrap_or(HeaderValue::from_static("text/plain; charset=utf-8")))];
     respond::local(session, ReasonCode::StaticAnswer, status, headers, body.clone().unwrap_or_default())
 }

@@ -156,5 +156,5 @@ pub(super) fn location(
     if host.is_empty() {
         return None;
     }
-    format!("{scheme}://{host}{port_suffix}{target}").try_into().ok()
+    format!("{scheme}://{host}{port_suffix}{target}").into_bytes().try_into().ok()
 }

@@ -44,7 +44,8 @@ fn value(variable: Variable, head: &RequestHead) -> &str {
 pub(super) fn rewrite(rewrite: &Rewrite, head: &mut RequestHead) -> Result<Option<Destination>, Box<Refusal>> {
     let mut target = expand_target(rewrite, head);
     if let Some(status) = rewrite.redirect {
-        let location = target.try_into().map_err(|_| malformed("the redirect's location is not a header value"))?;
+        let location =
+            target.into_bytes().try_into().map_err(|_| malformed("the redirect's location is not a header value"))?;
         return Ok(Some(Destination::Redirect(status, location)));
     }
     if !target.starts_with('/') {

@@ -3,7 +3,6 @@
 use parking_lot::Mutex;
 use runtime::tls::client::certificates;
 use runtime::tls::pem::certified_key;
-use rustls::crypto::ring;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::SingleCertAndKey;
 use rustls::{RootCertStore, ServerConfig};
@@ -65,7 +64,7 @@ impl TlsFiles {
     fn load(&self) -> Result<Arc<ServerConfig>, String> {
         let certified_key = certified_key(&read(&self.certificate)?, &read(&self.key)?)
             .map_err(|error| format!("{} and {}", self.certificate.display(), in_file(&self.key, error)))?;
-        let provider = Arc::new(ring::default_provider());
+        let provider = Arc::new(runtime::tls::provider());
         let client_verifier = match &self.client_ca {
             Some(path) => WebPkiClientVerifier::builder_with_provider(Arc::new(roots(path)?), provider.clone())
                 .build()

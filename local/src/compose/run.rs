@@ -11,7 +11,6 @@ use super::listing::{Listed, Listing};
 use super::start::PAUSED;
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::future::pending;
 use std::time::Duration;
 use supervisor::container::ContainerCgroup;
@@ -119,7 +118,7 @@ impl Lifecycle {
         };
         tokio::select! {
             () = self.follow_listings(run, &network) => Ok(()),
-            never = self.note_slow_start(run) => match never {},
+            never = self.note_slow_start(run) => never,
             () = starting => Ok(()),
         }
     }
@@ -179,7 +178,7 @@ impl Lifecycle {
     }
 
     /// An adopted container has no start timeout that would tell the owner.
-    async fn note_slow_start(&self, run: &Run) -> Infallible {
+    async fn note_slow_start(&self, run: &Run) -> ! {
         let left = self.start_timeout.saturating_sub(run.state.age()).max(RETRY_PAUSE);
         if run.origin == Origin::Adopted && timeout(left, self.ready.cancelled()).await.is_err() {
             self.set_obstacle(Some(

@@ -8,7 +8,6 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use std::convert::Infallible;
 use std::net::Ipv4Addr;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -56,7 +55,7 @@ async fn connection(stream: TcpStream, response_time: Duration) {
     let service = service_fn(|_: Request<Incoming>| async move {
         tokio::time::sleep(response_time).await;
         let body = format!("served by process {}\n", std::process::id());
-        Ok::<_, Infallible>(Response::new(Full::new(Bytes::from(body))))
+        Ok::<_, !>(Response::new(Full::new(Bytes::from(body))))
     });
     // A client disconnecting is not an error.
     let _ = http1::Builder::new().serve_connection(TokioIo::new(stream), service).await;

@@ -11,7 +11,6 @@ use anyhow::Context;
 use runtime::critical;
 use runtime::signals::{Ending, Signals};
 use runtime::telemetry::log_writer;
-use std::convert::Infallible;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,7 +32,7 @@ pub(super) async fn play(flags: &DemoFlags, components: Components, mut signals:
 }
 
 /// Runs on its own thread, so that viewers cannot delay the autoscaler.
-async fn dashboard(open: bool) -> anyhow::Result<Infallible> {
+async fn dashboard(open: bool) -> anyhow::Result<!> {
     let socket = Port::Socket(folder::own()?.join(folder::file_name(std::process::id())));
     let (failed, failure) = oneshot::channel();
     let serve = move || failed.send(run::on_runtime(ui::serve(ui::ANY_PORT, ui::Sources::Given(vec![socket]), open)));
@@ -41,7 +40,7 @@ async fn dashboard(open: bool) -> anyhow::Result<Infallible> {
     failure.await.context("the dashboard stopped unexpectedly")?
 }
 
-async fn repeat(components: &Components, load: Duration) -> anyhow::Result<Infallible> {
+async fn repeat(components: &Components, load: Duration) -> anyhow::Result<!> {
     loop {
         let tally = Arc::new(Tally::new()?);
         let history = show(components, Schedule::new(load, PEAK_RATE), &tally, drop).await?;

@@ -6,7 +6,6 @@ use autoscaler::scaler::archive::Archive;
 use autoscaler::scaler::journal;
 use autoscaler::scaler::state::RETRY_PAUSE;
 use parking_lot::Mutex;
-use std::convert::Infallible;
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io;
 use std::os::unix::ffi::OsStrExt;
@@ -128,7 +127,7 @@ impl State {
         }
     }
 
-    pub(super) async fn keep(&self, autoscaler: &Autoscaler) -> Infallible {
+    pub(super) async fn keep(&self, autoscaler: &Autoscaler) -> ! {
         let mut error = self.error.subscribe();
         let mut pause = SAVE_AGAIN;
         loop {

@@ -12,7 +12,6 @@ use model::service::Snapshot;
 use policy::hpa::{Quantities, Resource, ResourceTarget};
 use policy::signal::{Requests, ResourceSpec, SignalSpec};
 use runtime::clock;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 use supervisor::control::Control;
@@ -66,7 +65,7 @@ impl Links {
 pub(crate) struct Running {
     revision: RevisionId,
     autoscaler: Autoscaler,
-    _tasks: JoinSet<Infallible>,
+    _tasks: JoinSet<!>,
 }
 
 impl Signals {

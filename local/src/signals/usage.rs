@@ -10,7 +10,6 @@ use procfs::WithCurrentSystemInfo;
 use procfs::process::Process;
 use runtime::clock;
 use std::collections::{BTreeMap, VecDeque};
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 use supervisor::PodProcess;
@@ -44,7 +43,7 @@ pub(crate) struct Counters {
 type Histories = BTreeMap<(PodName, u32), VecDeque<Counters>>;
 
 impl Sampler {
-    pub(super) async fn run(mut self, window: Duration, report: impl Fn(Reading)) -> Infallible {
+    pub(super) async fn run(mut self, window: Duration, report: impl Fn(Reading)) -> ! {
         let period = (window / (2 * PERIODS as u32)).clamp(PERIOD_MIN, PERIOD_MAX);
         let mut histories = Histories::new();
         loop {

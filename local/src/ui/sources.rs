@@ -6,7 +6,6 @@ use crate::client::Port;
 use crate::cluster::KubeFlags;
 use dashboard::Dashboard;
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::time::Duration;
 use tokio::task::JoinHandle;
 
@@ -57,7 +56,7 @@ impl Sources {
     }
 
     /// Polls what was found, and repeats the look-up. A failed one leaves the polls running.
-    pub(super) async fn follow(&self, first: Found, dashboard: &Dashboard) -> Infallible {
+    pub(super) async fn follow(&self, first: Found, dashboard: &Dashboard) -> ! {
         let mut polls = BTreeMap::<String, JoinHandle<()>>::new();
         let mut found = Ok(first);
         loop {

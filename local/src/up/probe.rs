@@ -35,7 +35,8 @@ impl Probe {
     }
 
     pub(super) fn check(&self) -> Check {
-        let headers = self.headers.iter().filter_map(|(name, value)| name.parse().ok().zip(value.parse().ok()));
+        let headers =
+            self.headers.iter().filter_map(|(name, value)| name.parse().ok().zip(value.as_bytes().try_into().ok()));
         match (self.path.clone(), self.grpc.clone()) {
             (Some(path), _) => Check::Http { path, headers: headers.collect() },
             (_, Some(service)) => Check::Grpc(service),

@@ -263,7 +263,7 @@ impl HttpGetForm {
 
 impl HeaderForm {
     fn into_header(self) -> Result<(HeaderName, HeaderValue), String> {
-        match (self.name.parse(), HeaderValue::from_str(&self.value)) {
+        match (self.name.parse(), HeaderValue::from_bytes(self.value.as_bytes())) {
             (Ok(name), Ok(value)) => Ok((name, value)),
             _ => Err(format!("has the header `{}: {}`, which is not valid HTTP", self.name, self.value)),
         }
@@ -341,10 +341,10 @@ mod tests {
     #[test]
     fn the_first_handler_that_is_there_counts() {
         let get = one(r#"{"httpGet":{"path":"ready?x=1","port":"81","scheme":"HTTP",
-            "httpHeaders":[{"name":"X-A","value":"1"}]},"tcpSocket":{"port":1},"periodSeconds":5,"timeoutSeconds":2}"#);
+            "httpHeaders":[{"name":"X-A","value":"é"}]},"tcpSocket":{"port":1},"periodSeconds":5,"timeoutSeconds":2}"#);
         let Check::Http(http) = &get.check else { panic!("{get:?}") };
         assert_eq!((http.path.as_str(), http.target.port, http.https), ("/ready?x=1", 81, false));
-        assert_eq!(http.headers, [("x-a".parse().unwrap(), "1".parse().unwrap())]);
+        assert_eq!(http.headers, [("x-a".parse().unwrap(), "é".as_bytes().try_into().unwrap())]);
         assert_eq!(get.manner, Manner::Once { limit: Duration::from_secs(2) });
         let grpc = one(r#"{"grpc":{"port":9000,"service":"a.B"},"exec":{"command":["x"]}}"#).check;
         let target = Target { host: "127.0.0.1".into(), port: 9000 };

@@ -10,7 +10,6 @@ use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper::{Request, Response};
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use std::convert::Infallible;
 use std::future::pending;
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -52,7 +51,7 @@ async fn serve_connection(stream: TcpStream) -> anyhow::Result<()> {
     Ok(())
 }
 
-async fn respond(request: Request<Incoming>) -> anyhow::Result<Response<BoxBody<Bytes, Infallible>>> {
+async fn respond(request: Request<Incoming>) -> anyhow::Result<Response<BoxBody<Bytes, !>>> {
     let response = Response::builder();
     let Some(kind) = request.uri().path().strip_prefix("/open/") else {
         return Ok(response.body(Empty::new().boxed())?);
@@ -77,9 +76,9 @@ struct Endless;
 
 impl Body for Endless {
     type Data = Bytes;
-    type Error = Infallible;
+    type Error = !;
 
-    fn poll_frame(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
+    fn poll_frame(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, !>>> {
         Poll::Pending
     }
 }

@@ -35,7 +35,7 @@ fn snapshot(has_pod: bool, version: u64) -> Arc<Snapshot> {
 /// Has a pod there while one is wanted. It says that nothing came but through
 /// an activator.
 async fn host(world: watch::Sender<Arc<Snapshot>>, wanted: watch::Receiver<u32>, sink: StatSink) {
-    for version in 2.. {
+    for version in 2..u64::MAX {
         sleep(Duration::from_millis(500)).await;
         let is_wanted = *wanted.borrow() > 0;
         world.send_replace(snapshot(is_wanted, version));

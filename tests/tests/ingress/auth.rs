@@ -34,7 +34,7 @@ async fn auth_server() -> (SocketAddr, Arc<Mutex<Vec<Call>>>) {
 
 #[tokio::test]
 async fn basic_auth_follows_its_file_and_keeps_the_password_from_the_app() {
-    let guards = r#"{basicAuth: {file: users, realm: 'The "shop"'}}"#;
+    let guards = r#"{basicAuth: {file: users, realm: 'The "café"'}}"#;
     let file = File::with(&[&guarded("a", guards, "upstream: a"), &guarded("r", guards, "revision: default/r")]).await;
     let ingress = Ingress::start(&file, &[]).await;
     let (users, right) = (ingress.files.snapshots.with_file_name("users"), basic("ann:sésame:1"));
@@ -63,7 +63,7 @@ async fn basic_auth_follows_its_file_and_keeps_the_password_from_the_app() {
     ] {
         for response in ingress.send_each_way("GET a/", &[("authorization", wrong)]).await {
             assert_eq!(response.source(), "401 unauthorized", "{wrong}");
-            assert!(response.header("www-authenticate").starts_with(r#"Basic realm="The \"shop\"""#));
+            assert!(response.header("www-authenticate").starts_with(r#"Basic realm="The \"café\"""#));
         }
     }
     write_atomically(&users, &format!("bob:{HASH}\n"));

@@ -241,8 +241,8 @@ async fn plain_requests_are_redirected_unless_a_trusted_proxy_had_tls() {
     let (direct, proxied) =
         (serving("{httpsRedirect: on}", &[]).await, serving("{httpsRedirect: on}", &BEHIND_PROXY).await);
     let secure = [("x-forwarded-proto", "https")];
-    for response in direct.send_each_way("POST a:1997/x/?q=1", &secure).await {
-        assert_eq!((response.status, response.header("location")), (308, "https://a/x/?q=1"));
+    for response in direct.send_each_way("POST a:1997/é/?q=1", &secure).await {
+        assert_eq!((response.status, response.header("location")), (308, "https://a/é/?q=1"));
     }
     assert!(proxied.send_each_way("GET a/", &secure).await.iter().all(|response| response.source() == "a"));
 }

@@ -32,6 +32,7 @@ async fn an_exact_path_wins_and_then_the_longest_prefix_or_pattern() {
         ("/files../etc", "400"),
         ("/files%2e%2e%2fetc", "400"),
         ("/old/a?q", "302https://h/new/a?q"),
+        ("/old/a?é", "302https://h/new/a?é"),
     ] {
         for response in ingress.send_each_way(&format!("GET h{path}"), &[]).await {
             let outcome = match response.status {

@@ -58,7 +58,7 @@ async fn filters_give_the_same_result_on_every_path() {
         let route = format!(
             "{{name: f, rules: [{{matches: [{{pathPrefix: /old/}}], rewrite: {{host: inner.example, pathPrefix: /longer/new}}, \
              requestHeaders: {{set: {{x-set: new}}, add: {{x-add: 2}}, remove: [X-Gone]}}, \
-             responseHeaders: {{add: {{x-app: 2}}, remove: [server]}}, \
+             responseHeaders: {{add: {{x-app: é}}, remove: [server]}}, \
              backends: [{{{backend}, requestHeaders: {{add: {{x-add: 3}}}}}}]}}]}}"
         );
         let ingress = Ingress::start(&File::with(&[&route]).await, &[]).await;
@@ -69,7 +69,7 @@ async fn filters_give_the_same_result_on_every_path() {
                 seen.map(|key| response.seen(key)),
                 ["/longer/new/x?q=/../1", "inner.example", "h", "new", "1|2|3", "", ""]
             );
-            assert_eq!(["x-app", "server"].map(|name| response.header(name)), ["1|2", ""]);
+            assert_eq!(["x-app", "server"].map(|name| response.header(name)), ["1|é", ""]);
         }
         assert_eq!(ingress.send("GET h/old", &[("connection", "x-set")]).await.seen("x-set"), "new");
         assert_eq!(ingress.send("GET h/old/../../secret", &[]).await.status, 404);
@@ -86,7 +86,7 @@ async fn a_redirect_keeps_what_it_does_not_set() {
     let ingress = Ingress::start(&file, &[]).await;
     let moved = format!("http://n:{}/b?c", ingress.http.port());
     for (request, source, location) in
-        [("POST s:80//x?y", "308 redirect", "https://s//x?y"), ("GET m/a/b?c", "302 redirect", &moved)]
+        [("POST s:80//é?y", "308 redirect", "https://s//é?y"), ("GET m/a/b?c", "302 redirect", &moved)]
     {
         for response in ingress.send_each_way(request, &[]).await {
             assert_eq!((&*response.source(), response.header("location")), (source, location));

@@ -116,9 +116,11 @@ impl Response {
 impl From<h1::Response> for Response {
     fn from(response: h1::Response) -> Response {
         assert!(response.whole);
+        // The client gives a character for each byte.
+        let utf8 = |value: String| String::from_utf8(value.chars().map(|byte| byte as u8).collect()).unwrap();
         Response {
             status: response.status,
-            headers: joined(response.head.fields),
+            headers: joined(response.head.fields.into_iter().map(|(name, value)| (name, utf8(value)))),
             body: String::from_utf8(response.body).unwrap(),
         }
     }
@@ -182,10 +184,15 @@ impl Ingress {
         let general = self.send(request, &[headers, &[("te", "trailers")]].concat()).await;
         let (method, url) = request.split_once(' ').unwrap();
         let head = http::Request::builder().method(method).uri(format!("http://{url}"));
-        let head = headers.iter().fold(head, |head, (name, value)| head.header(*name, *value)).body(()).unwrap();
+        let head =
+            headers.iter().fold(head, |head, (name, value)| head.header(*name, value.as_bytes())).body(()).unwrap();
         let response = h2c::Client::open(self.http).await.unwrap().fetch(head).await.unwrap();
-        let headers =
-            joined(response.fields.iter().map(|(name, value)| (name.to_string(), value.to_str().unwrap().into())));
+        let headers = joined(
+            response
+                .fields
+                .iter()
+                .map(|(name, value)| (name.to_string(), str::from_utf8(value.as_bytes()).unwrap().into())),
+        );
         [
             first,
             fast,

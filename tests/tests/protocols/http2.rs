@@ -11,7 +11,6 @@ use hyper::client::conn::http2::SendRequest;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use model::service::HoldSlot;
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use tests::support::*;
 use tokio::net::TcpStream;
@@ -26,7 +25,7 @@ async fn echo_app(inside: Counter) -> SocketAddr {
 /// An app on hyper that speaks only HTTP/2.
 async fn http2_app<F>(respond: impl Fn(Request<Incoming>) -> F + Clone + Send + 'static) -> SocketAddr
 where
-    F: Future<Output = Result<Response<BoxBody<Bytes, hyper::Error>>, Infallible>> + Send + 'static,
+    F: Future<Output = Result<Response<BoxBody<Bytes, hyper::Error>>, !>> + Send + 'static,
 {
     let server = hyper::server::conn::http2::Builder::new(TokioExecutor::new());
     TcpServer::start(ANY_PORT, move |stream| server.serve_connection(TokioIo::new(stream), service_fn(respond.clone())))
@@ -34,10 +33,7 @@ where
         .address
 }
 
-async fn echo(
-    request: Request<Incoming>,
-    inside: Counter,
-) -> Result<Response<BoxBody<Bytes, hyper::Error>>, Infallible> {
+async fn echo(request: Request<Incoming>, inside: Counter) -> Result<Response<BoxBody<Bytes, hyper::Error>>, !> {
     let guard = inside.enter();
     if request.uri().path() == "/hang" {
         std::future::pending::<()>().await;

@@ -217,7 +217,7 @@ async fn app_that_accepts_slowly(pause: Duration, connections_max: usize) -> Soc
     let address = listener.local_addr().unwrap();
     tokio::spawn(async move {
         let places = Arc::new(Semaphore::new(connections_max));
-        for number in 0_u32.. {
+        for number in 0..u32::MAX {
             let place = places.clone().acquire_owned().await.unwrap();
             let (socket, _) = listener.accept().await.unwrap();
             sleep(pause).await;

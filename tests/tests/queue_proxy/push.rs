@@ -2,7 +2,6 @@
 
 use proto::push::{PUSH, PushReply};
 use proto::stats::{Stat, WireStatMessage, WireStatMessages};
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::process::Stdio;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -92,7 +91,7 @@ async fn serve(listener: std::net::TcpListener, seen: Arc<Seen>) -> Result<(), t
                 async move { Ok::<_, tonic::Status>(tonic::Response::new(seen.take(request.into_inner()).await)) }
             });
             let mut grpc = tonic::server::Grpc::new(ProstCodec::<PushReply, WireStatMessages>::default());
-            Ok::<_, Infallible>(grpc.unary(taken, request).await)
+            Ok::<_, !>(grpc.unary(taken, request).await)
         }
     });
     let incoming = TcpIncoming::from(TcpListener::from_std(listener).unwrap());

@@ -1,7 +1,7 @@
 //! Parses `--at` and formats times.
 
 use jiff::tz::TimeZone;
-use jiff::{Timestamp, Zoned, civil};
+use jiff::{Timestamp, ZonedDateTime, civil};
 use model::moment::Moment;
 
 /// Returns the time zone of this process.
@@ -52,7 +52,7 @@ fn parse_time_field(text: &str) -> Option<i8> {
 
 /// Returns today's occurrence of a time of day, or yesterday's if today's is still to come.
 fn latest_occurrence(time: civil::Time, now: Moment, zone: &TimeZone) -> Option<Moment> {
-    let today = Timestamp::from_millisecond(now.unix_millis()).ok()?.to_zoned(zone.clone()).date();
+    let today = Timestamp::from_millisecond(now.unix_millis()).ok()?.to_zoned_datetime(zone.clone()).date();
     if let Some(at) = occurrence_on(today, time, zone)
         && at <= now
     {
@@ -62,7 +62,7 @@ fn latest_occurrence(time: civil::Time, now: Moment, zone: &TimeZone) -> Option<
 }
 
 fn occurrence_on(date: civil::Date, time: civil::Time, zone: &TimeZone) -> Option<Moment> {
-    let zoned = date.to_datetime(time).to_zoned(zone.clone()).ok()?;
+    let zoned = date.to_datetime(time).to_zoned_datetime(zone.clone()).ok()?;
     Some(Moment::from_unix_millis(zoned.timestamp().as_millisecond()))
 }
 
@@ -73,7 +73,7 @@ fn parse_date_and_time(text: &str, zone: &TimeZone) -> Option<Moment> {
         return None;
     }
     let local: civil::DateTime = text.parse().ok()?;
-    to_moment(local.to_zoned(zone.clone()).ok()?.timestamp())
+    to_moment(local.to_zoned_datetime(zone.clone()).ok()?.timestamp())
 }
 
 /// Returns `None` if the timestamp is outside the range of a [`Moment`].
@@ -98,10 +98,10 @@ pub(super) fn format_local(at: f64, now: f64, zone: &TimeZone) -> String {
     if is_today { time } else { format!("{} {time}", at.date()) }
 }
 
-fn to_zoned(unix_seconds: f64, zone: &TimeZone) -> Zoned {
+fn to_zoned(unix_seconds: f64, zone: &TimeZone) -> ZonedDateTime {
     // The cast saturates, and turns NaN into 0.
     let millis = (unix_seconds * 1000.0) as i64;
-    Timestamp::from_millisecond(millis).unwrap_or_default().to_zoned(zone.clone())
+    Timestamp::from_millisecond(millis).unwrap_or_default().to_zoned_datetime(zone.clone())
 }
 
 #[cfg(test)]

@@ -3,7 +3,6 @@
 use bytes::Bytes;
 use http_body::{Body, Frame};
 use parking_lot::Mutex;
-use std::convert::Infallible;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
@@ -84,9 +83,9 @@ impl Drop for Recording {
 
 impl Body for Recording {
     type Data = Bytes;
-    type Error = Infallible;
+    type Error = !;
 
-    fn poll_frame(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
+    fn poll_frame(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, !>>> {
         let mut shared = self.shared.lock();
         if !shared.lines.is_empty() {
             let lines = std::mem::take(&mut shared.lines);

@@ -16,7 +16,6 @@ use proto::push::PUSH;
 use proto::report::{REPORT, Receipt};
 use runtime::clock;
 use runtime::telemetry::stats;
-use std::convert::Infallible;
 use std::future::{Future, Ready, ready};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -57,7 +56,7 @@ pub(super) async fn authorize((peer, request): (Arc<Peer>, Request<Body>)) -> Re
 }
 
 /// Routes a call. A generated server cannot do this, because the codec keeps per-stream state.
-pub(super) async fn dispatch((caller, request): (Caller, Request<Body>)) -> Result<http::Response<Body>, Infallible> {
+pub(super) async fn dispatch((caller, request): (Caller, Request<Body>)) -> Result<http::Response<Body>, !> {
     let shared = &caller.peer.shared;
     let limit = caller.scope.message_bytes_max(shared.limits.message_bytes);
     let cache = RowCache::default();

@@ -22,7 +22,6 @@ use names::Names;
 use runtime::net::accept;
 use runtime::quota::Quota;
 use runtime::shutdown::Shutdown;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -126,7 +125,7 @@ pub async fn accept(listener: TcpListener, intake: intake::Intake, limits: Limit
 async fn run_server(incoming: mpsc::Receiver<Connection>) {
     let service =
         ServiceBuilder::new().filter(calls::check_reserve).filter_async(calls::authorize).service_fn(calls::dispatch);
-    let incoming = ReceiverStream::new(incoming).map(Ok::<_, Infallible>);
+    let incoming = ReceiverStream::new(incoming).map(Ok::<_, !>);
     let server = Server::builder()
         .http2_keepalive_interval(Some(PING_INTERVAL))
         .http2_keepalive_timeout(Some(PING_TIMEOUT))

@@ -22,7 +22,6 @@ use runtime::net::accept;
 use runtime::quota::{Permit, Quota};
 use runtime::shutdown::Shutdown;
 use runtime::telemetry::stats::StatSink;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -175,7 +174,7 @@ async fn serve_http(stream: TcpStream, slot: Slot) {
             // The task is spawned before the upgrade completes, so that a drain waits for it.
             shared.shutdown.spawn(connection::serve(upgrade, is_from_replica, slot.clone()));
         }
-        async move { Ok::<_, Infallible>(response) }
+        async move { Ok::<_, !>(response) }
     });
     let mut builder = http1::Builder::new();
     builder.timer(TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT).max_buf_size(HEAD_BYTES_MAX);

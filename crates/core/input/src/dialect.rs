@@ -116,6 +116,7 @@ impl Dialect {
     fn options(self) -> serde_saphyr::Options {
         let mut options = serde_saphyr::options! {
             with_snippet: false,
+            coerce_quoted_scalars: true,
             strict_booleans: self == Dialect::StrictBooleans,
             legacy_octal_numbers: self == Dialect::Kubectl,
         };
@@ -170,6 +171,11 @@ mod tests {
         let error = Dialect::Standard.typed::<BTreeMap<String, Vec<u8>>>("a: [1]\nb: [2, x]\n").unwrap_err();
         assert_eq!(error.to_string(), "line 2: b[1]: invalid u8 (column 8)");
         assert_eq!(Error { file: "f.yaml".into(), ..error }.to_string(), "f.yaml:2: b[1]: invalid u8 (column 8)");
+    }
+
+    #[test]
+    fn a_number_or_a_boolean_may_be_in_quotes() {
+        assert_eq!(Dialect::Standard.typed::<(u8, f64, bool)>("['1', \"1.5\", 'true']").unwrap(), (1, 1.5, true));
     }
 
     #[test]

@@ -100,6 +100,14 @@ impl<'de> Visitor<'de> for AnyValue {
         Ok(Value::Interpreted(0..0))
     }
 
+    fn visit_i128<E>(self, _: i128) -> Result<Value, E> {
+        Ok(Value::Interpreted(0..0))
+    }
+
+    fn visit_u128<E>(self, _: u128) -> Result<Value, E> {
+        Ok(Value::Interpreted(0..0))
+    }
+
     fn visit_f64<E>(self, _: f64) -> Result<Value, E> {
         Ok(Value::Interpreted(0..0))
     }

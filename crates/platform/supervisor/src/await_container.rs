@@ -9,7 +9,6 @@ use crate::obstacle::Obstacle;
 use crate::pod::{Failure, PodEvent, PodTask, RunEnd};
 use crate::workload::Workload;
 use model::service::StartFailureKind;
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -76,7 +75,7 @@ pub(super) async fn follow_pauses(
     is_paused: Option<watch::Receiver<bool>>,
     address: SocketAddr,
     start_took: Duration,
-) -> Infallible {
+) -> ! {
     if let Some(mut is_paused) = is_paused {
         while is_paused.wait_for(|is_paused| *is_paused).await.is_ok() {
             pod.report(PodEvent::Unready).await;

@@ -8,7 +8,6 @@ use http_proxy::client::warm_up::WarmUp;
 use model::doze::Doze;
 use policy::scaling::doze::{self, reason};
 use runtime::cgroup::{Cgroup, Reclaimed, problem, swap_bytes};
-use std::convert::Infallible;
 use std::future::pending;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -44,7 +43,7 @@ pub(super) async fn follow(
     container: &Located,
     host: &str,
     sidecar: SocketAddr,
-) -> Infallible {
+) -> ! {
     let mut ordered = pod.doze.clone();
     let ready_since = Instant::now();
     let cgroup = || match (container.get(), cgroup) {
@@ -60,10 +59,10 @@ pub(super) async fn follow(
         let dozing = async {
             sleep(doze::time_until_allowed(&pod.spec(), ready_since.elapsed())).await;
             doze(pod, cgroup(), host, sidecar).await;
-            pending::<Infallible>().await
+            pending::<!>().await
         };
         tokio::select! {
-            never = dozing => match never {},
+            never = dozing => never,
             () = async { _ = ordered.wait_for(|dozes| !*dozes).await } => pod.report(PodEvent::Doze(None)).await,
         }
     }

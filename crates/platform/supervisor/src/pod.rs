@@ -309,7 +309,7 @@ impl PodTask {
             outcome = timeout_at(launched.deadline, both) => outcome.unwrap_or_else(|_| {
                 Err(RunEnd::Failed(progress.lock().timeout_failure(self, launched, app.port())))
             }),
-            never = progress::show(self, app.port(), &progress) => match never {},
+            never = progress::show(self, app.port(), &progress) => never,
         }
     }
 
@@ -391,7 +391,7 @@ impl PodTask {
             unhealthy.iter().for_each(CancellationToken::cancel);
             is_hung.cancel();
             self.report(PodEvent::Replace).await;
-            std::future::pending::<std::convert::Infallible>().await
+            std::future::pending::<!>().await
         };
         let host = readiness.host().and_then(|host| host.to_str().ok()).map_or_else(|| app.to_string(), str::to_owned);
         let dozing = doze::follow(self, launched.cgroup.as_ref(), &launched.container, &host, sidecar.address);
@@ -402,9 +402,9 @@ impl PodTask {
             end = launched.process.ended() => RunEnd::Ended(end),
             () = drain::stop_requested(&mut desired) => RunEnd::Stop,
             _ = &mut sidecar.ended => RunEnd::Failed(Failure::new(StartFailureKind::StartFailed, format!("the sidecar of pod {} stopped unexpectedly", self.name))),
-            never = watching => match never {},
-            never = dozing => match never {},
-            never = pausing => match never {},
+            never = watching => never,
+            never = dozing => never,
+            never = pausing => never,
             problem = exposed => self.exposed(&problem),
         }
     }

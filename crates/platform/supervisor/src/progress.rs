@@ -10,7 +10,6 @@ use crate::{describe, listeners};
 use model::service::StartFailureKind;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use tokio::time::sleep;
 
@@ -25,7 +24,7 @@ pub(super) struct Progress {
 }
 
 /// Keeps the pod's [`Obstacle`] up to date, until it is dropped. `port` is the one that is probed.
-pub(super) async fn show(pod: &PodTask, port: u16, progress: &Mutex<Progress>) -> Infallible {
+pub(super) async fn show(pod: &PodTask, port: u16, progress: &Mutex<Progress>) -> ! {
     let obstacle = Obstacle::of(pod);
     loop {
         sleep(SHOWN_AFTER).await;

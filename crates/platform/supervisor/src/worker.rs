@@ -13,7 +13,6 @@ use crate::readiness::EXEC_INTERVAL;
 use crate::revision::NO_ADDRESS;
 use crate::{await_container, describe, drain};
 use model::service::StartFailureKind;
-use std::convert::Infallible;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -117,7 +116,7 @@ async fn until_it_listens(pid: u32) {
 }
 
 /// Reports changes of readiness. An unready worker is not replaced, because a database may be busy or recovering.
-async fn watch(pod: &PodTask, probe: &WorkerProbe, exec: &Exec, start_took: Duration) -> Infallible {
+async fn watch(pod: &PodTask, probe: &WorkerProbe, exec: &Exec, start_took: Duration) -> ! {
     let probing = pod.probing();
     let mut misses = 0;
     loop {

@@ -9,7 +9,6 @@ use crate::sources::{Query, Sample, Settings, Source, external};
 use crate::trigger::{Invalid, Trigger};
 use policy::signal::{Reading, TriggerValue};
 use runtime::backoff::Backoff;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 use tokio::sync::Notify;
@@ -72,7 +71,7 @@ impl Poller {
     }
 
     /// Polls each trigger at once and then at every interval, until the future is dropped.
-    pub async fn run(self, report: impl Fn(Reading) + Send + Sync + 'static) -> Infallible {
+    pub async fn run(self, report: impl Fn(Reading) + Send + Sync + 'static) -> ! {
         run_except(self, Arc::new(|_| None), report).await
     }
 
@@ -85,11 +84,7 @@ impl Poller {
 }
 
 /// [`Poller::run`] without connections to the `forbidden` addresses.
-pub async fn run_except(
-    poller: Poller,
-    forbidden: Forbidden,
-    report: impl Fn(Reading) + Send + Sync + 'static,
-) -> Infallible {
+pub async fn run_except(poller: Poller, forbidden: Forbidden, report: impl Fn(Reading) + Send + Sync + 'static) -> ! {
     let plans = plan::plans(&poller.triggers).unwrap_or_else(|invalid| {
         tracing::error!(service = poller.name, %invalid, "invalid triggers are not polled");
         Vec::new()

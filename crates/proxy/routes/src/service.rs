@@ -121,7 +121,9 @@ impl StaticResponse {
             None | Some(200..=599) => {}
             Some(status) => return Err(format!("status: {status} is not between 200 and 599")),
         }
-        if let Some(value) = self.content_type.as_ref().filter(|value| value.parse::<HeaderValue>().is_err()) {
+        if let Some(value) =
+            self.content_type.as_ref().filter(|value| HeaderValue::from_bytes(value.as_bytes()).is_err())
+        {
             return Err(format!("contentType: {value:?} is not a header value"));
         }
         short("body", &self.body)

@@ -259,8 +259,10 @@ impl FromField<'_> for Headers {
 impl Header<'_> {
     fn parse(self) -> Option<(String, String)> {
         let name = self.name.required().parse::<HeaderName>("a header name")?;
-        let value = self.value.parse::<HeaderValue>("a header value");
-        let value = value.map(|value| String::from_utf8_lossy(value.as_bytes()).into()).unwrap_or_default();
-        Some((name.to_string(), value))
+        let value = self.value.text().unwrap_or_default().trim();
+        if HeaderValue::from_bytes(value.as_bytes()).is_err() {
+            self.value.error(format_args!("{value:?} is not a header value"));
+        }
+        Some((name.to_string(), value.into()))
     }
 }

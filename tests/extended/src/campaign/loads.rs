@@ -112,7 +112,7 @@ fn choice<T: Copy>(arguments: &mut Arguments, name: &str, all: &[(&str, T)]) -> 
 struct Word(String);
 
 impl FromStr for Word {
-    type Err = std::convert::Infallible;
+    type Err = !;
 
     fn from_str(text: &str) -> Result<Word, Self::Err> {
         Ok(Word(text.to_owned()))

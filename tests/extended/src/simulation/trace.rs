@@ -29,7 +29,7 @@ impl Trace {
         line.clear();
         let written = line.write_fmt(text);
         debug_assert!(written.is_ok(), "a string takes whatever is written");
-        for byte in line.bytes().chain([b'\n']) {
+        for byte in line.bytes().chain(*b"\n") {
             self.hash = (self.hash ^ u64::from(byte)).wrapping_mul(FNV_PRIME);
         }
         self.kept.push_back(line);

@@ -2,7 +2,6 @@
 
 use super::case::Tls;
 use anyhow::Context;
-use rustls::crypto::ring;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::version::{TLS12, TLS13};
 use rustls::{AlertDescription, ClientConfig, ProtocolVersion, RootCertStore, SupportedProtocolVersion};
@@ -103,7 +102,7 @@ fn config(wanted: &Tls, trust: Option<&Trust>) -> anyhow::Result<ClientConfig> {
     let Trust(certificate) = trust.context("malformed row: TLS without `tls`")?;
     let mut roots = RootCertStore::empty();
     roots.add(certificate.clone())?;
-    let mut config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    let mut config = ClientConfig::builder_with_provider(Arc::new(runtime::tls::provider()))
         .with_protocol_versions(versions)?
         .with_root_certificates(roots)
         .with_no_client_auth();

@@ -10,7 +10,6 @@ use http_body_util::{BodyExt, Full};
 use hyper::body::{Body as _, Incoming};
 use hyper::client::conn::{http1, http2};
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use std::convert::Infallible;
 use std::error::Error;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -19,7 +18,7 @@ use tokio::sync::Mutex;
 use tokio::time::timeout;
 
 /// A request's body.
-pub type Body = BoxBody<Bytes, Infallible>;
+pub type Body = BoxBody<Bytes, !>;
 
 /// The service `web` of `zeroscale up`, which the other proxies accept too.
 pub const WEB: &str = "web.localhost";

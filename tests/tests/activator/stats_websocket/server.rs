@@ -106,7 +106,6 @@ impl Server {
     }
 }
 
-#[expect(clippy::result_large_err, reason = "the shape that the library asks for")]
 fn serve(mut stream: TcpStream, behavior: Behavior, tell: &mpsc::UnboundedSender<Received>) {
     let _ = stream.set_nodelay(true);
     if let Behavior::Response(text) = behavior {

@@ -81,7 +81,8 @@ async fn app_with_optional_tls(version: &'static rustls::SupportedProtocolVersio
     const HANDSHAKE: u8 = 22;
     let key = rcgen::KeyPair::generate().unwrap();
     let certificate = rcgen::CertificateParams::default().self_signed(&key).unwrap();
-    let builder = rustls::ServerConfig::builder_with_protocol_versions(&[version]).with_no_client_auth();
+    let builder = rustls::ServerConfig::builder_with_provider(runtime::tls::provider().into());
+    let builder = builder.with_protocol_versions(&[version]).unwrap().with_no_client_auth();
     let config = builder.with_single_cert(vec![certificate.der().clone()], key.serialize_der().try_into().unwrap());
     let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(config.unwrap()));
     listen(move |stream| {

@@ -40,7 +40,7 @@ async fn each_kind_of_authentication_is_sent() {
         (json!({"authModes": "custom"}), json!({"customAuthHeader": "X-A", "customAuthValue": "v"}), "x-a: v\r"),
         (json!({"authMode": "apiKey"}), json!({"apiKey": "k"}), "x-api-key: k\r"),
         (json!({"authMode": "apiKey", "method": "query"}), json!({"apiKey": "k&"}), "GET /a?b=c&api_key=k%26 "),
-        (json!({"customHeaders": "X-A=1, X-B=2=="}), json!({}), "x-b: 2==\r"),
+        (json!({"customHeaders": "X-A=é, X-B=2=="}), json!({}), "x-b: 2==\r"),
     ] {
         assert_eq!(poll_once("metrics-api", merged(&base, metadata), secret).await, "1");
         assert_has(server.requests().last().unwrap(), sent);

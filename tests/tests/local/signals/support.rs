@@ -133,7 +133,7 @@ pub(super) async fn reading(
         }
     };
     tokio::select! {
-        never = poller.run(move |reading| drop(sender.send(reading))) => match never {},
+        never = poller.run(move |reading| drop(sender.send(reading))) => never,
         value = tokio::time::timeout(TIMEOUT, receive) => value.expect("a reading arrives"),
     }
 }

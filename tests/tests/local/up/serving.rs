@@ -59,12 +59,12 @@ async fn the_probe_the_limits_and_the_bounds_apply() {
 class App(h.BaseHTTPRequestHandler):
     def do_GET(self):
         ready = self.headers.get_all('Host') == ['probe'] and os.path.exists('loaded')
+        ready = ready and self.headers['X-A'].encode('latin-1').decode() == 'é'
         self.send_response(200 if ready or self.path != '/ready' else 503)
         self.end_headers()
 h.HTTPServer(('127.0.0.1', PORT), App).serve_forever()";
     let mut probed = service("probed", &python(script));
-    probed["spec"]["template"]["spec"]["containers"][0]["readinessProbe"] =
-        json!({"httpGet": {"path": "/ready", "httpHeaders": [{"name": "Host", "value": "probe"}]}});
+    probed["spec"]["template"]["spec"]["containers"][0]["readinessProbe"] = json!({"httpGet": {"path": "/ready", "httpHeaders": [{"name": "Host", "value": "probe"}, {"name": "X-A", "value": "é"}]}});
     let app = TestApp::new("").unwrap();
     let bounds = json!({"autoscaling.knative.dev/min-scale": 1, "autoscaling.knative.dev/maxScale": 1});
     let mut limited = annotated(service("limited", &app.command), bounds);

@@ -47,7 +47,7 @@ async fn reply(request: Request<Incoming>) -> Result<Reply, hyper::Error> {
 }
 
 fn whole(body: Bytes) -> Reply {
-    Response::new(Full::new(body).map_err(|never| match never {}).boxed())
+    Response::new(Full::new(body).map_err(|never| never).boxed())
 }
 
 fn stream() -> Reply {

@@ -9,7 +9,6 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use runtime::tls::client::Stream;
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 use rustls::server::WebPkiClientVerifier;
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -79,7 +78,7 @@ impl Server {
                         Full::new(Bytes::from(reply.body)).with_trailers(std::future::ready(reply.trailers.map(Ok)));
                     let mut response = Response::builder().status(reply.status).body(body).unwrap();
                     *response.headers_mut() = reply.headers;
-                    Ok::<_, Infallible>(response)
+                    Ok::<_, !>(response)
                 }
             });
             async move {
@@ -142,9 +141,12 @@ impl Certificate {
         let verifier = client.map_or_else(WebPkiClientVerifier::no_client_auth, |client| {
             let mut roots = rustls::RootCertStore::empty();
             roots.add(client.der.clone()).unwrap();
-            WebPkiClientVerifier::builder(roots.into()).build().unwrap()
+            WebPkiClientVerifier::builder_with_provider(roots.into(), runtime::tls::provider().into()).build().unwrap()
         });
-        let builder = rustls::ServerConfig::builder().with_client_cert_verifier(verifier);
+        let builder = rustls::ServerConfig::builder_with_provider(runtime::tls::provider().into())
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_client_cert_verifier(verifier);
         let key = PrivatePkcs8KeyDer::from(self.key.clone());
         Arc::new(builder.with_single_cert(vec![self.der.clone()], key.into()).unwrap()).into()
     }

@@ -139,7 +139,7 @@ pub fn verifier(roots: Vec<CertificateDer<'static>>) -> Result<Arc<dyn ServerCer
 }
 
 fn builder() -> Result<ConfigBuilder<ClientConfig, WantsVerifier>, String> {
-    ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    ClientConfig::builder_with_provider(Arc::new(super::provider()))
         .with_safe_default_protocol_versions()
         .map_err(|error| error.to_string())
 }
@@ -204,7 +204,7 @@ impl ServerCertVerifier for AcceptAny {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        let mut schemes = ring::default_provider().signature_verification_algorithms.supported_schemes();
+        let mut schemes = super::provider().signature_verification_algorithms.supported_schemes();
         // ring cannot verify P-521, which etcd's own certificates use, but nothing is verified here.
         schemes.push(SignatureScheme::ECDSA_NISTP521_SHA512);
         schemes

@@ -9,7 +9,6 @@ use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, Server
 use rustls::client::{
     VerifierBuilderError, WebPkiServerVerifier, verify_server_cert_signed_by_trust_anchor, verify_server_name,
 };
-use rustls::crypto::ring;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{DigitallySignedStruct, SignatureScheme};
@@ -60,7 +59,7 @@ impl Root {
 
 impl GivenRoots {
     pub(super) fn new(certificates: Vec<CertificateDer<'static>>) -> Result<GivenRoots, VerifierBuilderError> {
-        let provider = ring::default_provider();
+        let provider = super::provider();
         let standard = WebPkiServerVerifier::builder_with_provider(roots(certificates.clone()).into(), provider.into());
         Ok(GivenRoots {
             roots: certificates.into_iter().filter_map(Root::parse).collect(),
@@ -83,7 +82,7 @@ impl ServerCertVerifier for GivenRoots {
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
         let parsed = ParsedCertificate::try_from(leaf)?;
-        let algorithms = ring::default_provider().signature_verification_algorithms.all;
+        let algorithms = super::provider().signature_verification_algorithms.all;
         let verify =
             |issuers| verify_server_cert_signed_by_trust_anchor(&parsed, &roots(issuers), chain, now, algorithms);
         if let Some(root) = self.roots.iter().find(|root| root.certificate == *leaf) {

@@ -1,6 +1,5 @@
 //! Parses a certificate and its key. Errors explain the problem without quoting either.
 
-use rustls::crypto::ring;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
@@ -32,7 +31,7 @@ pub fn certified_key(chain: &[u8], key: &[u8]) -> Result<Arc<CertifiedKey>, Stri
     };
     let unreadable = |cause: &str| format!("the key cannot be read: {cause}");
     let der = PrivateKeyDer::from_pem_slice(key).map_err(|_| unreadable(&instead_of_key(key)))?;
-    let signer = ring::default_provider().key_provider.load_private_key(der);
+    let signer = super::provider().key_provider.load_private_key(der);
     let signer =
         signer.map_err(|_| unreadable(&format!("its type or size is unsupported, or it is damaged; {SUPPORTED}")))?;
     let pair = CertifiedKey::new(certificates, signer);

@@ -96,7 +96,7 @@ fn connector(proxy: Option<String>, server: &Uri, tls: ClientConfig) -> Result<C
         return Ok(Connector::new(tcp.map_response(MaybeHttpsStream::Http).map_err(BoxError::from)));
     };
     // The URL is not quoted, because it may hold a password.
-    let matcher = Matcher::builder().all(proxy::normalised(&url)).build();
+    let matcher = Matcher::builder().all(proxy::normalised(&url)).build_lossy();
     let proxy = matcher.intercept(server).ok_or("the proxy is not an http, https or socks5 URL")?;
     if matches!(proxy.uri().scheme_str(), Some("socks5" | "socks5h")) {
         let address =

@@ -102,7 +102,8 @@ pub(super) fn prepare_token(user: &mut kube::config::AuthInfo) -> Result<(), Str
     }
     let written = serde_json::to_value(&*user).unwrap_or_default();
     let Some(token) = of_file.as_deref().or(written["token"].as_str()).map(str::trim) else { return Ok(()) };
-    HeaderValue::from_str(token).map_err(|_| "token: it has a line break or another control character")?;
+    HeaderValue::from_str(token)
+        .map_err(|_| "token: it has a line break, another control character, or one that is not ASCII")?;
     user.token = Some(token.into());
     Ok(())
 }

@@ -250,6 +250,7 @@ fn constant_header(name: &str, value: &str) -> Result<(HeaderName, HeaderValue),
     if value.contains('$') {
         return Err(format!("the value of {name:?} has a variable"));
     }
-    let value = value.trim().parse().map_err(|_| format!("the value of {name:?} is not valid in HTTP"))?;
+    let value =
+        value.trim().as_bytes().try_into().map_err(|_| format!("the value of {name:?} is not valid in HTTP"))?;
     Ok((parse(name, "a header's name")?, value))
 }

@@ -177,7 +177,7 @@ fn parse_match(source: &api::Match, budget: &mut PatternBudget) -> Result<Match,
         let name: HeaderName = parse("matches.headers", &pair.name)?;
         match pattern("matches.headers", pair.r#type.as_deref(), &pair.value, budget)? {
             Some(pattern) => patterns.push((Subject::Header(name), pattern)),
-            None => result.headers.push((name, parse("matches.headers", &pair.value)?)),
+            None => result.headers.push((name, header_value("matches.headers", &pair.value)?)),
         }
     }
     for pair in &source.query_params {
@@ -301,7 +301,7 @@ fn changes(field: &str, source: &api::HeaderModifier) -> Result<HeaderChanges, S
 fn headers(field: &str, pairs: &[api::Pair]) -> Result<Vec<(HeaderName, HeaderValue)>, String> {
     let mut headers = Vec::<(HeaderName, HeaderValue)>::with_capacity(pairs.len());
     for pair in pairs {
-        headers.push((parse(field, &pair.name)?, parse(field, &pair.value)?));
+        headers.push((parse(field, &pair.name)?, header_value(field, &pair.value)?));
     }
     headers.sort_by(|a, b| a.0.as_str().cmp(b.0.as_str()));
     headers.dedup_by(|a, b| a.0 == b.0);
@@ -315,6 +315,11 @@ fn timeout(field: &str, text: &Option<String>) -> Result<Option<Duration>, Strin
 
 fn optional<T: FromStr>(field: &str, text: &Option<String>) -> Result<Option<T>, String> {
     text.as_deref().map(|text| parse(field, text)).transpose()
+}
+
+/// From bytes, because `parse` refuses text that is not ASCII.
+fn header_value(field: &str, text: &str) -> Result<HeaderValue, String> {
+    text.as_bytes().try_into().map_err(|_| format!("{field}: {text:?} is not valid in HTTP"))
 }
 
 fn parse<T: FromStr>(field: &str, text: &str) -> Result<T, String> {

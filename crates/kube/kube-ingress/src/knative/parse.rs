@@ -168,7 +168,10 @@ fn headers<'a>(
     source: impl Iterator<Item = (&'a String, &'a String)>,
 ) -> Result<Vec<(HeaderName, HeaderValue)>, String> {
     let header = |(name, value): (&String, &String)| {
-        name.parse().ok().zip(value.parse().ok()).ok_or_else(|| format!("{field}: {name:?}: {value:?} is not a header"))
+        name.parse()
+            .ok()
+            .zip(value.as_bytes().try_into().ok())
+            .ok_or_else(|| format!("{field}: {name:?}: {value:?} is not a header"))
     };
     source.map(header).collect()
 }

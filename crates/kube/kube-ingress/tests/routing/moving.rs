@@ -73,7 +73,7 @@ fn a_server_snippets_headers_reach_the_whole_host_unless_a_newcomer_adds_them() 
     for (name, age, count) in [("shop/api", 0, 1), ("other/api", 9, 1), ("other/api", 0, 0)] {
         let mut shop = shop();
         add(&mut shop, ingress("shop/web", 5, "h/", ""));
-        add(&mut shop, ingress(name, age, "h/api", "server-snippet=more_set_headers 'A: b';"));
+        add(&mut shop, ingress(name, age, "h/api", "server-snippet=more_set_headers 'A: é';"));
         assert_eq!(rules(&shop, "web")[0].filters.response_headers.set.len(), count, "{name} {age}");
     }
 }

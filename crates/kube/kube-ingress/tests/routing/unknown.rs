@@ -20,11 +20,11 @@ fn objects() -> [(Kind, &'static str, Value); 5] {
             "allowedRoutes": {"namespaces": {"from": "All", "selector": selector}, "kinds": [{"kind": "HTTPRoute"}, {"kind": "GRPCRoute"}]},
         }],
     });
-    let header = json!({"set": [{"name": "a", "value": "b"}], "add": [{"name": "c", "value": "d"}], "remove": ["e"]});
+    let header = json!({"set": [{"name": "a", "value": "b"}], "add": [{"name": "c", "value": "é"}], "remove": ["e"]});
     let modifier = json!({"type": "RequestHeaderModifier", "requestHeaderModifier": header});
     let backend = json!({"group": "", "kind": "Service", "namespace": "store", "name": "web", "port": 80, "weight": 1, "filters": [modifier]});
     let parent = json!({"group": "gateway.networking.k8s.io", "kind": "Gateway", "name": "edge", "sectionName": "http", "port": 80});
-    let exact = json!([{"type": "Exact", "name": "a", "value": "b"}]);
+    let exact = json!([{"type": "Exact", "name": "a", "value": "é"}]);
     let route = |rule| json!({"parentRefs": [parent], "hostnames": ["shop.test"], "useDefaultGateways": "None", "rules": [rule]});
     let http = route(json!({
         "name": "web", "backendRefs": [backend], "timeouts": {"request": "1s"}, "retry": {"attempts": 2},

@@ -56,18 +56,29 @@ impl<'de> Deserialize<'de> for Hosts {
     }
 }
 
+/// `HeaderValue` itself parses only ASCII.
+struct Utf8Value(HeaderValue);
+
+impl std::str::FromStr for Utf8Value {
+    type Err = http::header::InvalidHeaderValue;
+
+    fn from_str(text: &str) -> Result<Utf8Value, Self::Err> {
+        HeaderValue::from_bytes(text.as_bytes()).map(Utf8Value)
+    }
+}
+
 #[derive(Default, Deserialize)]
-#[serde(try_from = "Option<BTreeMap<String, Text<HeaderValue>>>")]
+#[serde(try_from = "Option<BTreeMap<String, Text<Utf8Value>>>")]
 struct HeaderList(Vec<(HeaderName, HeaderValue)>);
 
-impl TryFrom<Option<BTreeMap<String, Text<HeaderValue>>>> for HeaderList {
+impl TryFrom<Option<BTreeMap<String, Text<Utf8Value>>>> for HeaderList {
     type Error = String;
 
-    fn try_from(map: Option<BTreeMap<String, Text<HeaderValue>>>) -> Result<HeaderList, String> {
+    fn try_from(map: Option<BTreeMap<String, Text<Utf8Value>>>) -> Result<HeaderList, String> {
         let name = |text: String| text.parse().map_err(|_| format!("{text:?} is not a header name"));
         map.into_iter()
             .flatten()
-            .map(|(key, value)| Ok((name(key)?, value.0)))
+            .map(|(key, value)| Ok((name(key)?, value.0.0)))
             .collect::<Result<_, _>>()
             .map(HeaderList)
     }

@@ -95,7 +95,7 @@ enum HostLimitDef {
 }
 
 pub(super) fn encode(message: &impl Serialize) -> Vec<u8> {
-    postcard::to_allocvec(message).expect("messages hold only numbers, bytes and lists of known length")
+    postcard::to_vec(message).expect("messages hold only numbers, bytes and lists of known length")
 }
 
 /// Returns `None` for a malformed message.

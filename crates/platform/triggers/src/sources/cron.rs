@@ -130,7 +130,7 @@ mod tests {
             let open = window.contains(now);
             if open != window.contains(now - SignedDuration::from_mins(10)) {
                 assert_ne!(open, window.contains(now - SECOND), "the change at {now} is not on the minute");
-                let time = now.to_zoned(window.zone.clone()).strftime("%H:%M%Z").to_string();
+                let time = now.to_zoned_datetime(window.zone.clone()).strftime("%H:%M%Z").to_string();
                 changes.push(format!("{}{time}", if open { '+' } else { '-' }));
             }
         }

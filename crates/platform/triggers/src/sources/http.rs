@@ -127,7 +127,9 @@ impl Request {
 
     fn header(&mut self, key: &str, name: &str, value: &str) -> Result<(), Invalid> {
         self.secrets.push(value.to_owned());
-        let (Ok(name), Ok(mut value)) = (HeaderName::try_from(name.trim()), HeaderValue::try_from(value.trim())) else {
+        let (Ok(name), Ok(mut value)) =
+            (HeaderName::try_from(name.trim()), HeaderValue::from_bytes(value.trim().as_bytes()))
+        else {
             return Err(invalid(key, "does not make a valid HTTP header"));
         };
         value.set_sensitive(true);

@@ -12,7 +12,6 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use runtime::net::accept::{self, Limits};
 use runtime::shutdown::Shutdown;
-use std::convert::Infallible;
 use std::error::Error;
 use std::time::Duration;
 use tokio::net::TcpListener;
@@ -42,7 +41,7 @@ where
             async move {
                 // Pipelined scrapes must not monopolise a thread that also serves requests and timers.
                 tokio::task::yield_now().await;
-                Ok::<_, Infallible>(response.await)
+                Ok::<_, !>(response.await)
             }
         });
         let connection = builder.serve_connection(TokioIo::new(stream), service);

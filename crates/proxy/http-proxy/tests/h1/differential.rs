@@ -7,7 +7,6 @@ use crate::served::{Out, full, server};
 use http::{Request, Response};
 use http_body_util::BodyExt;
 use hyper_util::rt::TokioIo;
-use std::convert::Infallible;
 use std::fmt::Display;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -35,7 +34,7 @@ where
 
 async fn hypers() -> SocketAddr {
     scripted(|raw: Raw| async move {
-        let service = hyper::service::service_fn(|request| async { Ok::<_, Infallible>(describe(request).await) });
+        let service = hyper::service::service_fn(|request| async { Ok::<_, !>(describe(request).await) });
         let _ = hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(raw.socket), service).await;
     })
     .await

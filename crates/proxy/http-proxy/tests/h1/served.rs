@@ -13,7 +13,6 @@ use http_proxy::protocol::h1::{
 };
 use http_proxy::scheduling::wheel::Wheel;
 use http_proxy::server::handled::Handled;
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -25,7 +24,7 @@ use tokio::sync::{mpsc, watch};
 pub(crate) type Out = UnsyncBoxBody<Bytes, String>;
 
 pub(crate) fn full(text: impl Into<Bytes>) -> Response<Out> {
-    Response::new(Full::new(text.into()).map_err(|never| match never {}).boxed_unsync())
+    Response::new(Full::new(text.into()).map_err(|never| never).boxed_unsync())
 }
 
 pub(crate) fn with_status(status: u16, text: impl Into<Bytes>) -> Response<Out> {
@@ -92,9 +91,9 @@ struct Closure<H>(H);
 
 impl<H: Fn(Request<Incoming>) -> F, F: Future<Output = Response<Out>>> Handler for Closure<H> {
     type Body = Out;
-    type Held = Infallible;
+    type Held = !;
 
-    async fn handle(&self, head: RequestHead, body: Incoming) -> Handled<Out, Infallible> {
+    async fn handle(&self, head: RequestHead, body: Incoming) -> Handled<Out, !> {
         let response = self.0(Request::from_parts((&head).into(), body)).await;
         let is_withheld = response.extensions().get::<Withheld>().is_some();
         let mut reply = Reply::from(response);

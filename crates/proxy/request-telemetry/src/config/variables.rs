@@ -195,7 +195,7 @@ impl<'a> Variables<'a> {
             .map_or(EXPORT_TIMEOUT, |millis| if millis == 0 { Duration::MAX } else { Duration::from_millis(millis) });
         let headers = self.pairs(&[&format!("OTEL_EXPORTER_OTLP_{signal}_HEADERS"), "OTEL_EXPORTER_OTLP_HEADERS"]);
         if headers.iter().any(|(name, value)| {
-            name.parse::<http::HeaderName>().is_err() || http::HeaderValue::from_str(value).is_err()
+            name.parse::<http::HeaderName>().is_err() || http::HeaderValue::from_bytes(value.as_bytes()).is_err()
         }) {
             // The header is not logged, because it may be a secret.
             self.notices

@@ -66,8 +66,9 @@ fn request(export: &Export, agent: &str, message: Bytes) -> Result<Request<Full<
 
 /// The configured export headers. Invalid ones are skipped.
 pub(super) fn fields(export: &Export) -> Vec<(HeaderName, HeaderValue)> {
-    let pair =
-        |(name, value): &(String, String)| Some((name.parse::<HeaderName>().ok()?, HeaderValue::from_str(value).ok()?));
+    let pair = |(name, value): &(String, String)| {
+        Some((name.parse::<HeaderName>().ok()?, HeaderValue::from_bytes(value.as_bytes()).ok()?))
+    };
     export.headers.iter().filter_map(pair).collect()
 }
 

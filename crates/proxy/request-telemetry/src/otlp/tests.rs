@@ -13,7 +13,6 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use model::compat::Compat;
 use prost::Message;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -53,7 +52,7 @@ impl Collector {
                         let _ = send.send(Got { path: parts.uri.to_string(), headers: parts.headers, message });
                         let status = statuses.get(count.fetch_add(1, Ordering::Relaxed)).copied().unwrap_or(200);
                         let response = Response::builder().status(status).body(Full::new(Bytes::new())).unwrap();
-                        Ok::<_, Infallible>(response)
+                        Ok::<_, !>(response)
                     }
                 });
                 tokio::spawn(
@@ -200,7 +199,7 @@ async fn metrics_are_posted_to_the_url_exactly_as_given_and_once_more_at_the_end
     let mut collector = Collector::http(&[]).await;
     let every = r#","exportInterval":100000000"#;
     let text = config("requestMetrics", "http/protobuf", collector.port, "/v1/metrics/?a=b", every);
-    let observer = observer(&text, &[("OTEL_EXPORTER_OTLP_HEADERS", "api-key=k")]);
+    let observer = observer(&text, &[("OTEL_EXPORTER_OTLP_HEADERS", "api-key=k,team=%C3%A9")]);
     serve(&observer);
     let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
     let running = tokio::spawn(async move {
@@ -210,6 +209,7 @@ async fn metrics_are_posted_to_the_url_exactly_as_given_and_once_more_at_the_end
     assert_eq!(got.path, "/v1/metrics/?a=b");
     assert_eq!(got.headers["content-type"], "application/x-protobuf");
     assert_eq!((&got.headers["api-key"], got.headers.get("content-encoding")), (&"k".parse().unwrap(), None));
+    assert_eq!(got.headers["team"].as_bytes(), "é".as_bytes());
     check_metrics(&got.message);
     drop(stop);
     running.await.unwrap();

@@ -2,6 +2,7 @@
 
 use model::compat::Compat;
 use std::fmt::Write;
+use unicode_properties::{GeneralCategoryGroup, UnicodeGeneralCategory};
 
 /// `js`: escapes for a JavaScript string. Like Knative, strict mode writes `\'` and five-digit escapes, which are
 /// invalid JSON. The default mode writes `\u0027` and surrogate pairs.
@@ -43,11 +44,7 @@ fn code(out: &mut String, code: u32) {
 /// Letters, marks, numbers, punctuation, symbols and the plain space, as
 /// Go's `unicode.IsPrint`.
 pub(super) fn is_print(c: char) -> bool {
-    // `escape_debug` applies the same test. The leading letter stops it from escaping combining marks.
-    let mut buffer = [b'a'; 5];
-    let length = c.encode_utf8(&mut buffer[1..]).len();
-    let text = std::str::from_utf8(&buffer[..=length]).unwrap_or("a ");
-    matches!(c, '"' | '\'' | '\\') || text.escape_debug().nth(1) == Some(c)
+    c == ' ' || !matches!(c.general_category_group(), GeneralCategoryGroup::Separator | GeneralCategoryGroup::Other)
 }
 
 /// `html`.

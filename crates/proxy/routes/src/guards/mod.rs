@@ -164,7 +164,7 @@ impl BasicAuth {
         let realm = realm.unwrap_or("Restricted");
         let challenge =
             format!("Basic realm=\"{}\", charset=\"UTF-8\"", realm.replace('\\', "\\\\").replace('"', "\\\""));
-        match HeaderValue::try_from(challenge) {
+        match HeaderValue::try_from(challenge.into_bytes()) {
             Ok(challenge) if realm.len() <= 256 => Ok(BasicAuth { source, challenge, users: None }),
             _ => Err("must be one line of at most 256 bytes".to_owned()),
         }

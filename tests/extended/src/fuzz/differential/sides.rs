@@ -12,7 +12,6 @@ use http_proxy::server::handled::Handled;
 use hyper_util::rt::TokioIo;
 use rustix::net::{AddressFamily, SocketFlags, SocketType, socketpair};
 use std::cell::{Cell, RefCell};
-use std::convert::Infallible;
 use std::future::Future;
 use std::io;
 use std::time::Duration;
@@ -82,9 +81,9 @@ struct Recorder {
 
 impl Handler for &Recorder {
     type Body = Full<Bytes>;
-    type Held = Infallible;
+    type Held = !;
 
-    async fn handle(&self, head: RequestHead, mut body: Incoming) -> Handled<Full<Bytes>, Infallible> {
+    async fn handle(&self, head: RequestHead, mut body: Incoming) -> Handled<Full<Bytes>, !> {
         let mut parts = request::Parts::from(&head);
         if let Ok(raw) = str::from_utf8(head.wire_target())
             && raw != head.target()
@@ -127,7 +126,7 @@ async fn hypers(input: &[u8]) -> io::Result<Heard> {
     let service = hyper::service::service_fn(|request| async {
         let (step, response) = handle(request).await;
         steps.borrow_mut().push(step);
-        Ok::<_, Infallible>(response)
+        Ok::<_, !>(response)
     });
     let mut builder = hyper::server::conn::http1::Builder::new();
     builder.half_close(true).max_headers(http_proxy::protocol::h1::limits::FIELDS_MAX);

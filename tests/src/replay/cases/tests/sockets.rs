@@ -212,7 +212,7 @@ async fn secured(mounted: &Mounted, versions: &'static [&'static rustls::Support
     use rustls::pki_types::{CertificateDer, PrivateKeyDer};
     let certificate = CertificateDer::from_pem_file(mounted.folder().join("tls.crt")).unwrap();
     let key = PrivateKeyDer::from_pem_file(mounted.folder().join("tls.key")).unwrap();
-    let mut config = rustls::ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+    let mut config = rustls::ServerConfig::builder_with_provider(Arc::new(runtime::tls::provider()))
         .with_protocol_versions(versions)
         .unwrap()
         .with_no_client_auth()

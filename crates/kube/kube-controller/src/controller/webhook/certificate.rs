@@ -68,7 +68,9 @@ impl Certificate {
     fn acceptor(&self) -> Result<TlsAcceptor, BoxError> {
         let chain = vec![CertificateDer::from_pem_slice(self.certificate.as_bytes())?];
         let key = PrivateKeyDer::from_pem_slice(self.key.as_bytes())?;
-        Ok(Arc::new(rustls::ServerConfig::builder().with_no_client_auth().with_single_cert(chain, key)?).into())
+        let builder = rustls::ServerConfig::builder_with_provider(runtime::tls::provider().into())
+            .with_safe_default_protocol_versions()?;
+        Ok(Arc::new(builder.with_no_client_auth().with_single_cert(chain, key)?).into())
     }
 }
 

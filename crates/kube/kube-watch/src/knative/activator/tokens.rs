@@ -2,10 +2,12 @@
 //! activator allows no TokenReview, but every service account may read those keys.
 
 use crate::auth::Rejection;
-use jsonwebtoken::{Algorithm, DecodingKey, crypto};
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use kube::Client;
 use kube_api::client::errors::message;
 use parking_lot::RwLock;
+use ring::signature::{self, RsaPublicKeyComponents, UnparsedPublicKey};
 use serde::Deserialize;
 use std::time::{Duration, Instant};
 use tokio::sync::Mutex;
@@ -32,26 +34,33 @@ struct KeySet {
 }
 
 impl Key {
-    /// `None` for a malformed key, or one whose algorithm we do not accept.
-    fn verifier(&self) -> Option<(DecodingKey, Algorithm)> {
-        let algorithm = self.alg.parse().ok()?;
-        let key = match algorithm {
-            Algorithm::RS256 => DecodingKey::from_rsa_components(&self.n, &self.e),
-            Algorithm::ES256 | Algorithm::ES384 => DecodingKey::from_ec_components(&self.x, &self.y),
+    /// The algorithm is the key's own, because anyone can write a token's header.
+    fn verify(&self, message: &[u8], signed: &[u8]) -> Option<()> {
+        let curve = match self.alg.as_str() {
+            "RS256" => {
+                let key = RsaPublicKeyComponents { n: decode(&self.n)?, e: decode(&self.e)? };
+                return key.verify(&signature::RSA_PKCS1_2048_8192_SHA256, message, signed).ok();
+            }
+            "ES256" => &signature::ECDSA_P256_SHA256_FIXED,
+            "ES384" => &signature::ECDSA_P384_SHA384_FIXED,
             _ => return None,
         };
-        Some((key.ok()?, algorithm))
+        // In SEC 1, the byte 4 starts an uncompressed point.
+        let point = [vec![4], decode(&self.x)?, decode(&self.y)?].concat();
+        UnparsedPublicKey::new(curve, point).verify(message, signed).ok()
     }
 }
 
 impl KeySet {
-    /// The algorithm is the key's own. `jsonwebtoken::decode` would take it from the token's header.
     fn has_signed(&self, token: &str) -> bool {
         let Some((message, signature)) = token.rsplit_once('.') else { return false };
-        let mut verifiers = self.keys.iter().filter_map(Key::verifier);
-        verifiers
-            .any(|(key, algorithm)| crypto::verify(signature, message.as_bytes(), &key, algorithm).unwrap_or(false))
+        decode(signature)
+            .is_some_and(|signed| self.keys.iter().any(|key| key.verify(message.as_bytes(), &signed).is_some()))
     }
+}
+
+fn decode(text: &str) -> Option<Vec<u8>> {
+    URL_SAFE_NO_PAD.decode(text).ok()
 }
 
 pub(super) struct Issuer {
@@ -101,25 +110,26 @@ impl Issuer {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use base64::Engine;
-    use base64::engine::general_purpose::URL_SAFE_NO_PAD;
     use ring::rand::SystemRandom;
-    use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING as ES256, EcdsaKeyPair, KeyPair};
+    use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, ECDSA_P384_SHA384_FIXED_SIGNING, EcdsaKeyPair, KeyPair};
 
     #[test]
     fn only_an_unchanged_token_of_a_listed_key_passes() {
         let random = SystemRandom::new();
-        let [listed, other] = [(); 2].map(|()| {
-            let document = EcdsaKeyPair::generate_pkcs8(&ES256, &random).unwrap();
-            EcdsaKeyPair::from_pkcs8(&ES256, document.as_ref(), &random).unwrap()
-        });
-        let [x, y] = [1..33, 33..65].map(|part| URL_SAFE_NO_PAD.encode(&listed.public_key().as_ref()[part]));
-        let keys = KeySet { keys: vec![Key::default(), Key { alg: "ES256".into(), x, y, ..Key::default() }] };
-        let sign = |pair: &EcdsaKeyPair| URL_SAFE_NO_PAD.encode(pair.sign(&random, b"head.claims").unwrap());
-        assert!(keys.has_signed(&format!("head.claims.{}", sign(&listed))));
-        let changed = format!("head.other.{}", sign(&listed));
-        for token in [&changed, &format!("head.claims.{}", sign(&other)), "head.claims.", ""] {
-            assert!(!keys.has_signed(token), "{token}");
+        for (alg, curve) in [("ES256", &ECDSA_P256_SHA256_FIXED_SIGNING), ("ES384", &ECDSA_P384_SHA384_FIXED_SIGNING)] {
+            let [listed, other] = [(); 2].map(|()| {
+                let document = EcdsaKeyPair::generate_pkcs8(curve, &random).unwrap();
+                EcdsaKeyPair::from_pkcs8(curve, document.as_ref(), &random).unwrap()
+            });
+            let point = &listed.public_key().as_ref()[1..];
+            let [x, y] = <[_; 2]>::from(point.split_at(point.len() / 2)).map(|part| URL_SAFE_NO_PAD.encode(part));
+            let keys = KeySet { keys: vec![Key::default(), Key { alg: alg.into(), x, y, ..Key::default() }] };
+            let sign = |pair: &EcdsaKeyPair| URL_SAFE_NO_PAD.encode(pair.sign(&random, b"head.claims").unwrap());
+            assert!(keys.has_signed(&format!("head.claims.{}", sign(&listed))), "{alg}");
+            let changed = format!("head.other.{}", sign(&listed));
+            for token in [&changed, &format!("head.claims.{}", sign(&other)), "head.claims.", ""] {
+                assert!(!keys.has_signed(token), "{alg}: {token}");
+            }
         }
     }
 

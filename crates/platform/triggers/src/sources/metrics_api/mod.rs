@@ -2,6 +2,7 @@
 
 mod exposition;
 mod path;
+mod yaml;
 
 use super::http::{self, Endpoint};
 use crate::failure::Failure;
@@ -13,7 +14,6 @@ use model::quantity;
 use path::Path;
 use runtime::executor::on_share;
 use serde_json::Value;
-use serde_saphyr::NonFiniteFloatPolicy;
 
 const SETTINGS: &[&str] =
     &["valueLocation", "format", "targetValue", "activationTargetValue", "unsafeSsl", "timeout", "metricName"];
@@ -59,10 +59,7 @@ impl Location {
             Location::Json(path) => {
                 (path, serde_json::from_str(&with_nulls(body)).map_err(|_| "the response is not JSON")?)
             }
-            Location::Yaml(path) => {
-                let options = serde_saphyr::options! { non_finite_float_policy: NonFiniteFloatPolicy::PassThrough };
-                (path, serde_saphyr::from_str_with_options(body, options).map_err(|_| "the response is not YAML")?)
-            }
+            Location::Yaml(path) => (path, yaml::parse(body).ok_or("the response is not YAML")?),
             Location::Prometheus(selector) => return selector.find(body),
         };
         let number = match path.find(document).ok_or("the response has nothing at valueLocation")? {
@@ -105,7 +102,12 @@ mod tests {
         let body = r#"{"quote": "\"", "mean": NaN, "range": [-Infinity, Infinity], "NaN": 3}"#;
         let extract = |path| Location::Json(Path::parse(path).unwrap()).extract(body).ok();
         assert_eq!(["NaN", "mean", "range.0"].map(extract), [Some(3.0), None, None]);
-        assert_eq!(Location::Yaml(Path::parse("jobs").unwrap()).extract("{mean: .nan, jobs: 3}"), Ok(3.0));
+        assert_eq!(
+            Location::Yaml(Path::parse("jobs").unwrap()).extract(
+                "{mean: .nan, ids: [123456789012345678901234567890, -123456789012345678901, ~, true], jobs: 3}"
+            ),
+            Ok(3.0)
+        );
     }
 
     #[test]

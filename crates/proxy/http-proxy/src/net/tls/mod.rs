@@ -115,7 +115,7 @@ fn provider(settings: &Settings) -> Result<Arc<CryptoProvider>, String> {
     for name in suites.missing.iter().chain(&curves.missing) {
         tracing::warn!(name, "ignoring an unsupported cipher suite or curve");
     }
-    Ok(Arc::new(CryptoProvider { cipher_suites: suites.found, kx_groups: curves.found, ..ring::default_provider() }))
+    Ok(Arc::new(CryptoProvider { cipher_suites: suites.found, kx_groups: curves.found, ..runtime::tls::provider() }))
 }
 
 impl Acceptor {

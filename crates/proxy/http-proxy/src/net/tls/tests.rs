@@ -74,7 +74,7 @@ impl<'a> Wants<'a> {
 async fn shake(acceptor: &Acceptor, wants: &Wants<'_>) -> io::Result<(Option<ProtocolVersion>, Option<Vec<u8>>)> {
     let mut roots = RootCertStore::empty();
     roots.add(wants.shown.clone()).unwrap();
-    let mut config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    let mut config = ClientConfig::builder_with_provider(Arc::new(runtime::tls::provider()))
         .with_protocol_versions(wants.versions)
         .unwrap()
         .with_root_certificates(roots)

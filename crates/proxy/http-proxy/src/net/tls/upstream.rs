@@ -4,7 +4,6 @@ use crate::net::socket::Socket;
 use parking_lot::RwLock;
 use runtime::tls::client::InMemory;
 use rustls::client::{Resumption, verify_server_name};
-use rustls::crypto::ring;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::server::ParsedCertificate;
@@ -33,7 +32,7 @@ impl Roots {
         if store.is_empty() {
             return Err("no PEM certificate found".to_owned());
         }
-        let mut config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+        let mut config = ClientConfig::builder_with_provider(Arc::new(runtime::tls::provider()))
             .with_protocol_versions(&[&TLS13])
             .map_err(|error| error.to_string())?
             .with_root_certificates(store)

@@ -59,8 +59,7 @@ impl Connection {
         if !payload.len().is_multiple_of(6) {
             return Err(Reason::FRAME_SIZE_ERROR);
         }
-        for line in payload.chunks_exact(6) {
-            let &[a, b, c, d, e, f] = line else { continue };
+        for &[a, b, c, d, e, f] in payload.as_chunks().0 {
             self.setting(u16::from_be_bytes([a, b]), u32::from_be_bytes([c, d, e, f]))?;
         }
         self.peer.received = true;

@@ -191,7 +191,7 @@ fn delimiter(text: &str) -> Result<u8, Error> {
         split.len() > whole.len() || *delimiter != b' ' && names_time && sample.iter().all(|row| row.cells.len() > 1)
     };
     // The comma comes last, because it may be the decimal mark.
-    if let Some(delimiter) = [b'\t', b';', b'|'].into_iter().find(splits) {
+    if let Some(delimiter) = b"\t;|".iter().copied().find(splits) {
         return Ok(delimiter);
     }
     let lines = sample(NO_DELIMITER);
