@@ -2,8 +2,12 @@
 //!
 //! The `procfs` crate leaves out the timers.
 
+use std::net::Ipv4Addr;
+
 /// One row of `/proc/net/tcp`.
 pub struct Socket {
+    /// `None` for IPv6.
+    pub local_ipv4: Option<Ipv4Addr>,
     pub local_port: u16,
     pub remote_port: u16,
     pub is_listening: bool,
@@ -40,6 +44,7 @@ fn parse(row: &str) -> Socket {
     };
     let (_, receive_queue) = queues.split_once(':').unwrap();
     Socket {
+        local_ipv4: ipv4(local),
         local_port: port(local),
         remote_port: port(remote),
         is_listening: state == "0A",
@@ -47,6 +52,12 @@ fn parse(row: &str) -> Socket {
         has_keepalive_timer: timer.starts_with("02:"),
         inode: inode.parse().unwrap(),
     }
+}
+
+/// The kernel prints the address's bytes as one number of the host's byte order.
+fn ipv4(address: &str) -> Option<Ipv4Addr> {
+    let (ip, _) = address.split_once(':').filter(|(ip, _)| ip.len() == 8)?;
+    Some(u32::from_str_radix(ip, 16).unwrap().to_ne_bytes().into())
 }
 
 fn port(address: &str) -> u16 {

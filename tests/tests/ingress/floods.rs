@@ -105,13 +105,13 @@ pub(crate) fn confine(ingress: &Ingress) {
 /// Its CPU time alone would not tell, because a busy machine gives it little.
 pub(crate) async fn caught_up(ingress: &Ingress) {
     let pid = ingress.process.pid();
-    let mut last_unread = unread(ingress.http.port());
+    let mut last_unread = unread(ingress.http);
     loop {
         let before = cpu_time(pid);
         // The interval over which its work is measured.
         tokio::time::sleep(Duration::from_millis(300)).await;
         let is_idle = cpu_time(pid) < before + Duration::from_millis(150);
-        let now_unread = unread(ingress.http.port());
+        let now_unread = unread(ingress.http);
         if is_idle && now_unread == last_unread {
             break;
         }
@@ -119,7 +119,11 @@ pub(crate) async fn caught_up(ingress: &Ingress) {
     }
 }
 
-/// The connections that wait on a port, plus the bytes that its sockets have received and nobody has read.
-fn unread(port: u16) -> u64 {
-    sockets::on_port(port).iter().map(|socket| socket.unread).sum()
+/// The connections that wait at an address, plus the bytes that its sockets have received and nobody has read.
+fn unread(address: SocketAddr) -> u64 {
+    // Other tests use the same port at other addresses.
+    let mut own = sockets::on_port(address.port());
+    own.retain(|socket| socket.local_ipv4.is_some_and(|ip| ip == address.ip()));
+    assert!(!own.is_empty(), "nothing listens on {address}");
+    own.iter().map(|socket| socket.unread).sum()
 }
