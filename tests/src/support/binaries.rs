@@ -49,17 +49,18 @@ fn find(package: &str, name: &str) -> anyhow::Result<PathBuf> {
 }
 
 /// Where this program lies in cargo's target folder.
-struct Place {
+pub(crate) struct Place {
     /// Of the programs of its profile.
-    folder: PathBuf,
-    /// Tests lie one deeper, in `deps`.
+    pub(crate) folder: PathBuf,
+    /// Tests lie deeper, in `build/PACKAGE/HASH/out`.
     is_test: bool,
 }
 
 impl Place {
-    fn of(program: &Path) -> anyhow::Result<Place> {
+    pub(crate) fn of(program: &Path) -> anyhow::Result<Place> {
         let folder = program.parent().context("this program lies in no folder")?;
-        match folder.parent().filter(|_| folder.ends_with("deps")) {
+        let build = folder.ancestors().nth(3).filter(|build| build.ends_with("build") && folder.ends_with("out"));
+        match build.and_then(Path::parent) {
             Some(folder) => Ok(Place { folder: folder.to_owned(), is_test: true }),
             None => Ok(Place { folder: folder.to_owned(), is_test: false }),
         }

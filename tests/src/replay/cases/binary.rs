@@ -1,5 +1,6 @@
 //! Where the shipped sidecar is.
 
+use crate::support::binaries::Place;
 use anyhow::{Context, bail};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -18,9 +19,7 @@ pub fn find(replay: &Path) -> anyhow::Result<PathBuf> {
         }
         return Ok(path.canonicalize()?);
     }
-    let folder = replay.parent().context("replay lies in no folder")?;
-    // The programs of a test lie one deeper than what it tests.
-    let folder = if folder.ends_with("deps") { folder.parent().unwrap_or(folder) } else { folder };
+    let folder = &Place::of(replay)?.folder;
     let beside = folder.join(NAME);
     if beside.is_file() {
         return Ok(beside);
