@@ -132,6 +132,16 @@ fn an_image_has_root_certificates_or_is_not_built() {
 
 #[test]
 #[ignore = "needs dpkg and skopeo, and packs the programs"]
+fn an_image_finds_a_library_from_outside_the_loaders_own_folders() {
+    let directory = tempfile::tempdir().unwrap();
+    let script = r#"echo 'int zero(void) { return 0; }' | cc -shared -x c -o libzero.so - &&
+        echo 'int zero(void); int main(void) { return zero(); }' | cc -x c -o app - -L. -lzero &&
+        LD_LIBRARY_PATH=$PWD "$DEPLOY/rootfs" root ./app && unshare --map-root-user --root root /bin/app && echo ran"#;
+    assert_eq!(sh(directory.path(), script).trim(), "ran");
+}
+
+#[test]
+#[ignore = "needs dpkg and skopeo, and packs the programs"]
 fn each_image_passes_the_smoke_test() {
     let directory = tempfile::tempdir().unwrap();
     let run = |command: &str| sh(directory.path(), command);
