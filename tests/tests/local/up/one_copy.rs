@@ -156,6 +156,8 @@ async fn load_waits_at_one_copy_until_the_user_adds_the_line_that_status_and_why
     let apps = |keys| json!({"web": entry(&app_command(), keys)});
     let (file, instance) = up_with(apps(json!({"container-concurrency": 1}))).await;
     let held: JoinSet<_> = (0..10).map(|_| post(instance.address, "web", "/wait")).collect();
+    // The line is also printed while the first copy starts.
+    until("a copy runs", || !noted(&instance, "starts").is_empty()).await;
     for line in ["status web", "why web"] {
         poll(TIMEOUT, async || output(&instance, line).await, |text| text.contains("add `max-scale: 10`"))
             .await
