@@ -16,6 +16,7 @@ use runtime::shutdown::Shutdown;
 use runtime::telemetry::log_writer;
 use serde::Serialize;
 use snapshot_file::Health;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -158,6 +159,11 @@ impl Reports for Source {
     async fn metrics(&self) -> Page {
         let source = self.clone();
         admin::in_background(move || admin::prometheus(source.exposition())).await
+    }
+
+    fn advice(&self) -> BTreeMap<String, Vec<String>> {
+        let snapshot = self.snapshots.borrow().clone();
+        snapshot.revisions.iter().map(|(id, view)| (id.to_string(), view.advice.clone())).collect()
     }
 
     fn health(&self) -> Page {

@@ -235,7 +235,9 @@ spec:
             description: The workload, its Service, and how to scale it.
             properties:
               acknowledge:
-                description: "Conflicts that you have dealt with: a vendor's name, or shared-claim. A refusal or warning gives the name."
+                description: >-
+                  Risks that you accept, or have dealt with. The message of a refusal or a
+                  warning prints the entry.
                 items:
                   maxLength: 63
                   type: string
@@ -341,7 +343,7 @@ spec:
               forwardedFor:
                 description: |-
                   With pass, the app gets a trusted caller's X-Forwarded-For unchanged, or else the caller's address. With append,
-                  each of our proxies adds its peer. Default: pass, or append if status.defaults is 1.
+                  each of our proxies adds its peer. Default: pass.
                 enum:
                 - pass
                 - append
@@ -463,16 +465,12 @@ spec:
                 default:
                   activationScale: 1
                   grace: 30s
-                  maxScale: 10
                   metric: concurrency
                   minScale: 0
                   panicThresholdPercentage: 200.0
                   panicWindowPercentage: 10.0
-                  retention: 0s
-                  scaleDownDelay: 0s
                   targetBurstCapacity: 211
                   targetUtilizationPercentage: 70.0
-                  window: 60s
                 description: How the number of pods is decided.
                 properties:
                   activationScale:
@@ -608,13 +606,13 @@ spec:
                       containerConcurrency.
                     type: boolean
                   maxScale:
-                    default: 10
-                    description: >-
-                      Most pods. 0 means no limit. With 1, a wake-up also waits until the last pod
-                      has stopped.
+                    description: |-
+                      Most pods. 0 means no limit. With 1, a wake-up also waits until the last pod has stopped. Default: a
+                      StatefulSet's members; else 10 if the workload had several replicas or another field asks for several, and else 1.
                     format: int32
                     maximum: 100000.0
                     minimum: 0.0
+                    nullable: true
                     type: integer
                   metric:
                     default: concurrency
@@ -759,15 +757,15 @@ spec:
                     pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
                     type: string
                   retention:
-                    default: 0s
-                    description: How long the last pod stays after the service became idle.
+                    description: "How long the last pod stays after the service became idle. Default: 0s."
                     maxLength: 32
+                    nullable: true
                     pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
                     type: string
                   scaleDownDelay:
-                    default: 0s
-                    description: How long a lower load must last before pods are removed.
+                    description: "How long a lower load must last before pods are removed. Default: 0s."
                     maxLength: 32
+                    nullable: true
                     pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
                     type: string
                   target:
@@ -794,9 +792,9 @@ spec:
                     minimum: 1.0
                     type: number
                   window:
-                    default: 60s
-                    description: Time over which load is averaged, 6s to 1h.
+                    description: "Time over which load is averaged, 6s to 1h. Default: 60s."
                     maxLength: 32
+                    nullable: true
                     pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
                     type: string
                     x-kubernetes-validations:
@@ -805,9 +803,9 @@ spec:
                 type: object
                 x-kubernetes-validations:
                 - message: minScale must not exceed maxScale
-                  rule: self.maxScale == 0 || self.minScale <= self.maxScale
+                  rule: "!has(self.maxScale) || self.maxScale == 0 || self.minScale <= self.maxScale"
                 - message: activationScale must not exceed maxScale
-                  rule: self.maxScale == 0 || self.activationScale <= self.maxScale
+                  rule: "!has(self.maxScale) || self.maxScale == 0 || self.activationScale <= self.maxScale"
               service:
                 description: >-
                   The Service that callers use. Without one the workload is a worker, scaled by
@@ -1069,6 +1067,12 @@ spec:
                 - null
                 nullable: true
                 type: string
+              awakeFor:
+                description: >-
+                  What a sleep would harm, while that keeps the workload awake. The condition
+                  Compatible has the remedy.
+                nullable: true
+                type: string
               binding:
                 description: >-
                   What the last valid spec resolved to. Activators serve from it, and deletion
@@ -1184,7 +1188,9 @@ spec:
                   type: object
                 type: array
               defaults:
-                description: "The edition of the spec's defaults that the object keeps: 1 if a release up to 0.6 has adopted it, and else 2."
+                description: >-
+                  The edition of the spec's defaults. An object with less than 3 is from before
+                  release 0.8, and not migrated yet.
                 format: int64
                 nullable: true
                 type: integer
@@ -1218,8 +1224,10 @@ spec:
                 required:
                 - since
                 type: object
-              fixedMembers:
-                description: Set while load adds no pods to these members.
+              keepsReplicas:
+                description: >-
+                  Set while the workload has replicas that Zeroscale means to keep. A zero is
+                  then somebody else's.
                 type: boolean
               keptAwake:
                 description: >-
@@ -1266,8 +1274,8 @@ spec:
                 type: object
               members:
                 description: >-
-                  The pods that a StatefulSet runs with, if it is needed or has
-                  volumeClaimTemplates.
+                  The pods that a StatefulSet runs with, unless the spec leaves their number to
+                  the load.
                 format: int64
                 nullable: true
                 type: integer
@@ -1317,7 +1325,7 @@ spec:
                 description: The Service's selector, if it picks only some of the workload's pods.
                 type: object
               sharedClaim:
-                description: The volume claim for whose sake such a workload gets only one pod at a time.
+                description: The volume claim for whose sake the workload gets only one pod at a time.
                 nullable: true
                 type: string
               sidecarBlocked:
@@ -1356,14 +1364,12 @@ spec:
                   ready beside its sidecar.
                 nullable: true
                 type: string
-              singleReplica:
-                description: >-
-                  Set if the workload had at most one replica when it was adopted, and still
-                  counts as one copy.
-                type: boolean
               state:
                 description: "The conditions in a word: Awake, Dozing, Asleep, Starting, Paused, Failing, Pending or Refused."
                 type: string
+              stopped:
+                description: Set while the workload stays at a zero that somebody else has set.
+                type: boolean
               template:
                 description: What is known of the last pod template.
                 nullable: true
@@ -2006,6 +2012,7 @@ webhooks:
   # A manifest that lowers the replicas, or leaves them out, would stop pods that are needed.
   # One that raises them from zero could start a second copy of an app beside the one that is stopping.
   # A new retention policy could delete the claims of pods that are just being scaled away.
+  # At zero, a partition would not hold a rollout back, and a further zero would stop nothing.
   - name: workloads.zeroscale.dev
     admissionReviewVersions: [v1]
     sideEffects: None
@@ -2021,10 +2028,31 @@ webhooks:
       - name: risky-replicas
         expression: >-
           object.spec.?replicas.orValue(0) < oldObject.spec.?replicas.orValue(0)
-          || (oldObject.spec.?replicas.orValue(0) == 0 && object.spec.?replicas.orValue(0) > 0)
+          || oldObject.spec.?replicas.orValue(0) == 0
           || object.spec.?persistentVolumeClaimRetentionPolicy != oldObject.spec.?persistentVolumeClaimRetentionPolicy
     rules:
       - {apiGroups: [apps], apiVersions: [v1], resources: [deployments, statefulsets], operations: [UPDATE], scope: Namespaced}
+  - name: scales.zeroscale.dev
+    admissionReviewVersions: [v1]
+    sideEffects: None
+    # Requests are served without the webhook, so it never blocks the cluster.
+    failurePolicy: Ignore
+    timeoutSeconds: 5
+    clientConfig:
+      service: {name: zeroscale-webhook, namespace: "zeroscale-system"}
+    namespaceSelector:
+      matchLabels: {zeroscale.dev/inject: enabled}
+    matchConditions:
+      - name: not-the-controller
+        expression: request.userInfo.username != "system:serviceaccount:zeroscale-system:zeroscale-autoscaler"
+      - name: zero-over-zero
+        expression: "[object, oldObject].all(it, it.?spec.?replicas.orValue(0) == 0)"
+    rules:
+      - apiGroups: [apps]
+        apiVersions: [v1]
+        resources: [deployments/scale, statefulsets/scale]
+        operations: [UPDATE]
+        scope: Namespaced
 
 ---
 # Source: zeroscale/templates/admission-policy.yaml
@@ -2074,7 +2102,7 @@ spec:
         : variables.resource == "pods" ? ["controller.kubernetes.io/pod-deletion-cost", "zeroscale.dev/doze"]
           + (variables.dozes ? ["karpenter.sh/do-not-disrupt"] : [])
         : variables.resource == "namespaces" ? ["zeroscale.dev/drained"]
-        : variables.resource == "scaledservices" ? ["zeroscale.dev/profile"] : []
+        : variables.resource == "scaledservices" ? ["zeroscale.dev/profile", "zeroscale.dev/record"] : []
   validations:
     - message: of another's object, only Zeroscale's own labels, annotations and finalizer may change
       expression: >-

@@ -215,6 +215,8 @@ pub struct ServiceView {
     /// The name of a dependant outside the snapshot that needs this revision now: a pod, a person, or a workload that
     /// is not scaled.
     pub held_by: Option<Arc<str>>,
+    /// What the platform advises the owner.
+    pub advice: Vec<String>,
 }
 
 impl ServiceView {
@@ -236,6 +238,7 @@ impl ServiceView {
             needs: Arc::default(),
             is_kept_awake: false,
             held_by: None,
+            advice: Vec::new(),
         }
     }
 

@@ -49,6 +49,8 @@ pub const KUBELET_PROBES_ANNOTATION: &str = "zeroscale.dev/kubelet-probes";
 pub const SIDECAR_PORT_NAME: &str = "zeroscale";
 /// Annotation of a ScaledService, and of a Knative Metric's status: the learned request duration and start time.
 pub const PROFILE_ANNOTATION: &str = "zeroscale.dev/profile";
+/// Annotation of a ScaledService: what a backup must keep of its status.
+pub const RECORD_ANNOTATION: &str = "zeroscale.dev/record";
 /// On an Ingress, HTTPRoute or GRPCRoute: its guards.
 pub const GUARDS_ANNOTATION: &str = "zeroscale.dev/guards";
 /// Annotation of a dozing pod: its original requests, and how far the doze has come.

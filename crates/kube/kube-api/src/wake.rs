@@ -48,6 +48,7 @@ fn obstacle(object: &ScaledService) -> Option<String> {
         _ if status.binding.is_none() && ready.status == ConditionStatus::False => {
             Some(format!("the ScaledService is refused: {}", ready.message))
         }
+        _ if status.stopped => Some("somebody has scaled its workload to zero; raise the replicas".to_owned()),
         Ok(Some(Pause::At(0))) => Some("it is paused at zero".to_owned()),
         Ok(Some(Pause::Current)) if status.ready_replicas == 0 => Some("it is paused without a ready pod".to_owned()),
         _ => None,

@@ -61,11 +61,13 @@ fn seconds(pod: &Value, name: &str) -> Option<u64> {
 fn the_app_keeps_its_whole_grace_period_after_the_drains_deadline() {
     let claim = json!([{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]);
     for (workload, max_scale, is_awaited) in [
-        (json!({}), 5, false),
-        (json!({}), 1, true),
-        (json!({"strategy": {"type": "Recreate"}}), 5, true),
-        (json!({"replicas": 1, "template": {"spec": {"volumes": claim}}}), 5, true),
-        (json!({"replicas": 2, "template": {"spec": {"volumes": claim}}}), 5, false),
+        (json!({}), Some(5), false),
+        (json!({}), Some(1), true),
+        (json!({"replicas": 1}), None, true),
+        (json!({"replicas": 2}), None, false),
+        (json!({"strategy": {"type": "Recreate"}}), Some(5), true),
+        (json!({"replicas": 1, "template": {"spec": {"volumes": claim}}}), Some(5), true),
+        (json!({"replicas": 2, "template": {"spec": {"volumes": claim}}}), Some(5), false),
     ] {
         for own in [0, 20, 30, 50, 335, 3600] {
             for total in [None, Some("1s"), Some("10m")] {
@@ -134,17 +136,11 @@ fn only_the_hook_of_the_apps_own_container_makes_a_pod_a_last_resort_at_once() {
 }
 
 #[test]
-fn only_a_service_that_was_adopted_earlier_appends_by_default() {
+fn no_service_appends_by_default() {
     let stored = manifests::parse(include_bytes!("stored-0.2.0.yaml")).unwrap().remove(0)["status"].take();
-    let mut current = stored.clone();
-    current["defaults"] = 2.into();
-    for (status, chosen, expected) in [
-        (&Value::Null, None, json!("pass")),
-        (&current, None, json!("pass")),
-        (&stored, None, Value::Null),
-        (&stored, Some("pass"), json!("pass")),
-        (&current, Some("append"), Value::Null),
-    ] {
+    for (status, chosen, expected) in
+        [(&Value::Null, None, json!("pass")), (&stored, None, json!("pass")), (&stored, Some("append"), Value::Null)]
+    {
         let mut objects = variant(&json!({}), &json!({"forwardedFor": chosen}));
         objects.iter_mut().find(|object| object["kind"] == "ScaledService").unwrap()["status"] = status.clone();
         assert_eq!(variable(&injected(objects)[0]["spec"]["template"]["spec"], "ZEROSCALE_FORWARDED_FOR"), expected);
@@ -267,5 +263,16 @@ fn errors_name_the_field() {
     ] {
         let error = inject(SAMPLE.replace(from, to).as_bytes()).unwrap_err();
         assert!(error.contains(expected), "{to}: {error}");
+    }
+}
+
+#[test]
+fn a_probe_field_from_a_newer_kubernetes_is_left_to_the_kubelet_unless_it_is_a_default() {
+    for (protocol, announces) in [(None, true), (Some("HTTP1"), true), (Some("HTTP2"), false)] {
+        let mut objects = variant(&json!({}), &json!({}));
+        let probe = json!({"httpGet": {"port": 3000, "protocol": protocol}});
+        objects[0]["spec"]["template"]["spec"]["containers"][0]["readinessProbe"] = probe;
+        let address = variable(&injected(objects)[0]["spec"]["template"]["spec"], "ZEROSCALE_ANNOUNCE_ADDR");
+        assert_eq!(address.is_string(), announces, "{protocol:?}");
     }
 }

@@ -42,5 +42,6 @@ spec:
   scaleTargetRef: {name: web}
   service: {name: web}
   containerConcurrency: 4
+  scaling: {maxScale: 5}
   timeouts:
     total: 90s

@@ -54,17 +54,32 @@ pub fn resolve_with(context: &Context, scaled: &Scaled, scale: Result<Scale, Inv
         Ok(routes) => routes.into_iter(),
         Err(causes) => return Resolution::Refused(Refused { causes, scale: Some(scale) }),
     };
+    let original_replicas = original_replicas(context, scaled, &scale);
     let Scale { target, resource, replicas, selector } = scale;
-    let original_replicas = stored_binding(scaled).map_or(replicas, |binding| binding.original_replicas);
     let binding = Binding { target, resource, selector, original_replicas, route: routes.next() };
     Resolution::Valid(Resolved { binding, additional_routes: routes.collect(), replicas }.into())
+}
+
+/// A restored workload has the replicas of the moment of its backup. Its record or else its manifest has the original ones.
+fn original_replicas(context: &Context, scaled: &Scaled, scale: &Scale) -> i64 {
+    if let Some(binding) = stored_binding(scaled) {
+        return binding.original_replicas;
+    }
+    match scale.replicas.max(scaled.record.replicas_of(&scale.target)) {
+        0 => context
+            .caches
+            .workload(&scaled.name, &scale.target)
+            .and_then(|info| info.last_applied_replicas)
+            .unwrap_or(0),
+        replicas => replicas,
+    }
 }
 
 fn check_copies(context: &Context, scaled: &Scaled, scale: &Scale) -> Option<Invalid> {
     let workload = context.caches.workload(&scaled.name, &scale.target)?;
     let is_single = match stored_binding(scaled) {
         Some(_) => scaled.status.shared_claim.is_some(),
-        None => scale.replicas <= 1,
+        None => original_replicas(context, scaled, scale) <= 1,
     };
     one_copy::refusal(scaled, &workload, is_single)
 }

@@ -3,7 +3,7 @@
 use crate::inputs::Inputs;
 use crate::objects::ServiceInfo;
 use crate::selection::Selection;
-use crate::{members, one_copy, stateful};
+use crate::{one_copy, sleep};
 use kube_api::names::GUARDS_ANNOTATION;
 use kube_api::resource::Invalid;
 use kube_api::resource::condition::Reason;
@@ -58,13 +58,11 @@ pub fn warnings(inputs: &Inputs<'_>, next: &Status) -> Vec<Warning> {
     }
     warnings.extend(of_workload(inputs, next));
     warnings.dedup();
-    // The first warning names the condition's reason, and lost claims matter most.
-    let (claims, of_state): (Vec<_>, Vec<_>) =
-        stateful::warnings(inputs).into_iter().partition(|(reason, _)| *reason == Reason::DeletesClaims);
-    let of_data = claims.into_iter().chain(one_copy::warning(inputs)).chain(members::warning(inputs));
+    // The first warning names the condition's reason, and data matters most.
+    let of_data = sleep::warnings(inputs).into_iter().chain(one_copy::warning(inputs));
     let of_requests =
         of_policies(inputs).chain(handshakes(inputs)).chain(inputs.services.doubtful_ports.iter().cloned());
-    of_data.chain(of_requests).chain(warnings).chain(of_state).chain(earlier_defaults(inputs.scaled)).collect()
+    of_data.chain(of_requests).chain(warnings).collect()
 }
 
 /// What is done differently because of other objects.
@@ -85,14 +83,6 @@ fn handshakes(inputs: &Inputs<'_>) -> Option<Warning> {
     inputs.network.gets_handshakes.then(|| (Reason::TLSHandshakes, problem.to_owned()))
 }
 
-/// Asks the owner of a service that was adopted earlier to choose, where the default has changed since.
-fn earlier_defaults(scaled: &Scaled) -> Option<Warning> {
-    let is_open = scaled.status.is_adopted_earlier() && scaled.route().is_some() && scaled.spec.forwarded_for.is_none();
-    let problem = "X-Forwarded-For gains an entry at each of our proxies, so the app may take one for its client; \
-                   set spec.forwardedFor to pass, or to append if the app counts on that";
-    is_open.then(|| (Reason::ForwardedForAppended, problem.to_owned()))
-}
-
 fn of_workload(inputs: &Inputs<'_>, next: &Status) -> Vec<Warning> {
     let mut warnings = Vec::new();
     let Some(Binding { target, .. }) = &inputs.scaled.status.binding else { return warnings };
@@ -110,10 +100,9 @@ fn of_workload(inputs: &Inputs<'_>, next: &Status) -> Vec<Warning> {
     }
     if let Some(applier) = inputs.workload.info.as_ref().and_then(|info| info.replicas_applier.as_ref()) {
         let manager = &applier.manager;
-        let problem = "and conflicts with scaling; leave the field out of the manifest";
-        let hint = if manager == "helm" { ", which in a chart from `helm create` is the line `replicas:`" } else { "" };
-        warnings
-            .push((Reason::ReplicasApplied, format!("{manager} applies spec.replicas of {target} {problem}{hint}")));
+        let remedy = if manager == "helm" { "pass --force-conflicts" } else { "let it force conflicts" };
+        let problem = format!("applies spec.replicas of {target} and conflicts with scaling; {remedy}");
+        warnings.push((Reason::ReplicasApplied, format!("{manager} {problem}")));
     }
     if inputs.needs_restart(next.adopted_pods.as_ref()) {
         let problem = "pods from before the adoption may have connections that are not counted, so they are kept";
@@ -124,11 +113,7 @@ fn of_workload(inputs: &Inputs<'_>, next: &Status) -> Vec<Warning> {
 }
 
 fn how_to_restart(inputs: &Inputs<'_>, target: &TargetRef) -> String {
-    // A rolling update would start a second pod on the claim.
-    if inputs.may_surge() && one_copy::claim(inputs).is_some() {
-        return "`pausedReplicas: 0` until the pod is gone".to_owned();
-    }
-    if inputs.workload.info.as_ref().is_none_or(|info| info.is_manual) {
+    if inputs.workload.info.as_ref().is_none_or(|info| info.held_by.is_some()) {
         return "`kubectl delete pod`".to_owned();
     }
     format!("`kubectl rollout restart {}/{}`", target.kind.to_ascii_lowercase(), target.name)

@@ -5,9 +5,9 @@
 use crate::checks::Warning;
 use crate::network::Access;
 use crate::objects::{EndpointsInfo, Manager, ServiceInfo, SliceInfo};
-use crate::one_copy;
 use crate::selection::Selection;
 use crate::stranded::is_replaceable;
+use crate::{members, one_copy, sleep};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kube_api::name::Name;
@@ -46,7 +46,8 @@ pub struct Inputs<'a> {
 pub struct Workload {
     /// `None` for a kind that is not watched.
     pub info: Option<Arc<WorkloadInfo>>,
-    pub has_hpa: bool,
+    /// The `maxReplicas` of the HPA that scales it.
+    pub hpa_maximum: Option<i32>,
     /// Another ScaledService waits to take it over.
     pub has_successor: bool,
     /// Such a namespace admits no new pods.
@@ -154,7 +155,14 @@ impl Inputs<'_> {
     }
 
     pub fn is_stateful(&self) -> bool {
-        self.scaled.status.binding.as_ref().is_some_and(|binding| binding.target.kind == "StatefulSet")
+        self.scaled.status.binding.as_ref().is_some_and(|binding| binding.target.is_stateful())
+    }
+
+    /// The fewest pods that it runs with while it is awake.
+    pub(crate) fn fewest_pods(&self) -> i64 {
+        let scaling = &self.scaled.spec.scaling;
+        let members = members::known(self).map_or(0, |members| scaling.allows_of(members));
+        members.max(scaling.min_scale.max(scaling.activation_scale).into())
     }
 
     /// The pods from before the adoption that are left, also the terminating ones.
@@ -166,33 +174,41 @@ impl Inputs<'_> {
     /// Whether some of those are left that only their owner can replace.
     pub fn needs_restart(&self, adopted: Option<&AdoptedPods>) -> bool {
         let pods = self.adopted_pods(adopted);
-        pods.iter().any(|pod| !pod.terminating) && !self.can_replace(&pods)
+        // A single copy is replaced by a sleep.
+        adopted.is_some_and(|adopted| adopted.count > 1)
+            && pods.iter().any(|pod| !pod.terminating)
+            && !self.can_replace(&pods)
     }
 
     /// Whether the workload can run one more pod, and then remove the one that we choose.
-    fn can_replace(&self, pods: &[&Arc<PodInfo>]) -> bool {
+    pub fn can_replace(&self, pods: &[&Arc<PodInfo>]) -> bool {
         let may_add = match &self.workload.info {
-            Some(_) => self.may_surge() && one_copy::claim(self).is_none(),
+            Some(info) => !self.is_stateful() && info.may_surge && !sleep::pins_pods(self),
             None => pods.iter().all(|pod| is_replaceable(pod)),
         };
-        may_add && self.workload.sets_deletion_cost && pods.iter().all(|pod| !pod.has_own_deletion_cost())
+        may_add
+            && !one_copy::forbids_spare(self)
+            && self.workload.sets_deletion_cost
+            && pods.iter().all(|pod| !pod.has_own_deletion_cost())
     }
 
-    /// Whether the workload's own rollouts run a new pod beside an old one.
-    pub(crate) fn may_surge(&self) -> bool {
-        !self.is_stateful() && self.workload.info.as_ref().is_some_and(|info| info.may_surge)
-    }
-
-    /// The status has the default of `appAddress`, which could not be derived once the binding has changed.
+    /// The status has what a migration has derived, which could not be derived once the binding has changed.
     pub fn stored_status(&self) -> Status {
         let stored = self.object.status.clone().unwrap_or_default().for_object(self.object.uid());
-        Status { app_address: self.scaled.status.app_address, ..stored }
+        let Status { app_address, defaults, members, .. } = self.scaled.status;
+        Status { app_address, defaults, members, ..stored }
     }
 
     /// Whether there are fewer pods than `replicas`, for another cause than one that is still starting or stopping.
     pub fn lacks_pods(&self, replicas: Option<i64>) -> bool {
         replicas.is_some_and(|replicas| replicas > self.pods.live().count() as i64)
             && !(self.is_stateful() && self.pods.all.iter().any(|pod| !pod.is_serving()))
+    }
+}
+
+impl Workload {
+    pub fn has_hpa(&self) -> bool {
+        self.hpa_maximum.is_some()
     }
 }
 

@@ -1,6 +1,6 @@
 //! The controller's cache entries. Each keeps only those parts of a watched object that the controller reads.
 
-use k8s_openapi::api::autoscaling::v2::HorizontalPodAutoscaler;
+use k8s_openapi::api::autoscaling::v2::{HorizontalPodAutoscaler, HorizontalPodAutoscalerSpec};
 use k8s_openapi::api::core::v1::{Endpoints, Node, Service, ServicePort, ServiceSpec};
 use k8s_openapi::api::discovery::v1::{Endpoint, EndpointSlice};
 use k8s_openapi::api::networking::v1::{IngressClass, NetworkPolicy};
@@ -240,14 +240,15 @@ pub fn fingerprint(slice: &EndpointSlice) -> Key {
 pub struct HpaInfo {
     pub(crate) name: Name,
     pub(crate) target: Key,
+    pub(crate) max_replicas: i32,
 }
 
 impl Entry for HpaInfo {
     type Object = HorizontalPodAutoscaler;
 
     fn new(name: Name, hpa: HorizontalPodAutoscaler, _: Option<&HpaInfo>) -> HpaInfo {
-        let target = hpa.spec.unwrap_or_default().scale_target_ref;
-        HpaInfo { target: Key::workload(&name.namespace, &target.kind, &target.name), name }
+        let HorizontalPodAutoscalerSpec { scale_target_ref: target, max_replicas, .. } = hpa.spec.unwrap_or_default();
+        HpaInfo { target: Key::workload(&name.namespace, &target.kind, &target.name), name, max_replicas }
     }
 
     fn keys(&self) -> Vec<Key> {

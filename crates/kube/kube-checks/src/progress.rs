@@ -52,6 +52,12 @@ pub struct OutsideChange {
 }
 
 impl Progress {
+    pub fn end_outside_change(&mut self) {
+        if let Some(change) = &mut self.outside_change {
+            change.is_undone = true;
+        }
+    }
+
     /// Whether the pod is on its way out, which the cache may not show yet.
     pub(crate) fn has_removed(&self, pod: &PodInfo, now: Instant) -> bool {
         let recent = self.removed.as_ref().filter(|(_, at)| now.saturating_duration_since(*at) < REMOVAL_TIME);

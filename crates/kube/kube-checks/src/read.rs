@@ -59,11 +59,12 @@ fn workload(context: &Context, scaled: &Scaled) -> Workload {
     let labels = info.as_ref().map_or_else(|| scaled.match_labels(), |info| info.labels.clone());
     let rivals =
         binding.map(|binding| context.cluster.scaled.find(scaled.target_key(&binding.target))).unwrap_or_default();
+    let hpas = binding.map(|binding| context.caches.hpas.find(scaled.target_key(&binding.target))).unwrap_or_default();
     Workload {
         info,
         pinning_budgets: pinning_budgets(context, scaled, &labels),
         namespace_is_terminating: namespace.is_some_and(|namespace| namespace.is_terminating),
-        has_hpa: context.caches.has_hpa(scaled),
+        hpa_maximum: hpas.first().map(|hpa| hpa.max_replicas),
         has_successor: rivals.iter().any(|other| other.name != scaled.name && !other.deleting),
         injection_hash: context.injection_hash(scaled),
         sets_deletion_cost: !context.config.omits_deletion_cost,
@@ -71,7 +72,9 @@ fn workload(context: &Context, scaled: &Scaled) -> Workload {
 }
 
 fn pinning_budgets(context: &Context, scaled: &Scaled, labels: &Labels) -> Vec<Name> {
-    let least = i64::from(scaled.settings.revision.bounds.min_scale.max(1));
+    let revision = &scaled.settings.revision;
+    // The activation scale covers a StatefulSet's members.
+    let least = i64::from(revision.bounds.min_scale.max(revision.scale.activation_scale));
     let mut budgets = context.caches.budgets.find(Key::namespace(&scaled.name.namespace));
     budgets.retain(|budget| budget.selects(labels) && budget.pins(least));
     // A budget may cover other workloads too.

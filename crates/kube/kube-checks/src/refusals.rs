@@ -3,7 +3,7 @@
 use crate::context::Context;
 use crate::objects::ServiceInfo;
 use crate::selection::Selection;
-use crate::{checks, network, protocols, routers};
+use crate::{checks, network, protocols, routers, sleep};
 use kube_api::cache::Key;
 use kube_api::resource::condition::Reason;
 use kube_api::resource::spec::{SHARED_CLAIM, ServiceRef};
@@ -112,7 +112,7 @@ fn check_needs(context: &Context, scaled: &Scaled) -> Vec<Invalid> {
 
 fn check_acknowledged(scaled: &Scaled) -> Option<Invalid> {
     let mut known = vendors::names();
-    known.insert(SHARED_CLAIM);
+    known.extend(sleep::KINDS.map(|kind| kind.entry).into_iter().chain([SHARED_CLAIM]));
     let index = scaled.spec.acknowledge.iter().position(|name| !known.contains(name.as_str()))?;
     let problem = format!("must be one of {}", Vec::from_iter(known).join(", "));
     Some(Invalid::new(Reason::InvalidSpec, format!("spec.acknowledge[{index}]"), problem))

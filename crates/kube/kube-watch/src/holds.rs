@@ -31,7 +31,10 @@ pub fn of(cluster: &Cluster, scaled: &Scaled, is_scaled: impl Fn(&Name) -> bool,
     if let Some(pod) = pods.iter().find(|pod| !scaled.owns(pod) && is_holding(pod, now)) {
         return Some(Hold { by: format!("pod {}", pod.name.name).into(), may_expire: pod.finished });
     }
-    (scaled.awake_until > Some(now)).then(|| Hold { by: "`zeroscale wake`".into(), may_expire: true })
+    if scaled.awake_until > Some(now) {
+        return Some(Hold { by: "`zeroscale wake`".into(), may_expire: true });
+    }
+    Some(Hold { by: scaled.status.awake_for.as_deref()?.into(), may_expire: false })
 }
 
 /// The status covers the moments between two pods, and workloads whose pods do not name them.

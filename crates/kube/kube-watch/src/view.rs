@@ -66,7 +66,8 @@ pub(crate) fn diagnosis(
 ) -> Option<(StartFailureKind, String)> {
     match stall {
         _ if scaled.is_paused_at_zero(pods) => {
-            Some((StartFailureKind::StartFailed, "the service is paused".to_owned()))
+            let text = if scaled.status.stopped { "somebody has scaled it to zero" } else { "the service is paused" };
+            Some((StartFailureKind::StartFailed, text.to_owned()))
         }
         Some(Stall::Failed(kind, text)) => Some((kind, text)),
         Some(Stall::Unschedulable(text)) => Some((StartFailureKind::StartTimeout, text)),
@@ -145,7 +146,12 @@ impl Inputs<'_> {
                 || self.scaled.deleting
                 || self.held_by.is_some() && !self.paused,
             held_by: self.held_by.clone(),
+            advice: if self.probes { Vec::new() } else { self.advice() },
         }
+    }
+
+    fn advice(&self) -> Vec<String> {
+        self.scaled.why_awake.iter().cloned().chain(self.scaled.how_to_add_pods()).collect()
     }
 
     /// Stands for a pod that is gone and that the workload has yet to create again. A moment without any would end a doze.

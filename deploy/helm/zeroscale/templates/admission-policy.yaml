@@ -41,7 +41,7 @@ spec:
         : variables.resource == "pods" ? ["controller.kubernetes.io/pod-deletion-cost", "zeroscale.dev/doze"]
           + (variables.dozes ? ["karpenter.sh/do-not-disrupt"] : [])
         : variables.resource == "namespaces" ? ["zeroscale.dev/drained"]
-        : variables.resource == "scaledservices" ? ["zeroscale.dev/profile"] : []
+        : variables.resource == "scaledservices" ? ["zeroscale.dev/profile", "zeroscale.dev/record"] : []
   validations:
     - message: of another's object, only Zeroscale's own labels, annotations and finalizer may change
       expression: >-

@@ -51,7 +51,9 @@ spec:
             description: The workload, its Service, and how to scale it.
             properties:
               acknowledge:
-                description: "Conflicts that you have dealt with: a vendor's name, or shared-claim. A refusal or warning gives the name."
+                description: >-
+                  Risks that you accept, or have dealt with. The message of a refusal or a
+                  warning prints the entry.
                 items:
                   maxLength: 63
                   type: string
@@ -157,7 +159,7 @@ spec:
               forwardedFor:
                 description: |-
                   With pass, the app gets a trusted caller's X-Forwarded-For unchanged, or else the caller's address. With append,
-                  each of our proxies adds its peer. Default: pass, or append if status.defaults is 1.
+                  each of our proxies adds its peer. Default: pass.
                 enum:
                 - pass
                 - append
@@ -279,16 +281,12 @@ spec:
                 default:
                   activationScale: 1
                   grace: 30s
-                  maxScale: 10
                   metric: concurrency
                   minScale: 0
                   panicThresholdPercentage: 200.0
                   panicWindowPercentage: 10.0
-                  retention: 0s
-                  scaleDownDelay: 0s
                   targetBurstCapacity: 211
                   targetUtilizationPercentage: 70.0
-                  window: 60s
                 description: How the number of pods is decided.
                 properties:
                   activationScale:
@@ -424,13 +422,13 @@ spec:
                       containerConcurrency.
                     type: boolean
                   maxScale:
-                    default: 10
-                    description: >-
-                      Most pods. 0 means no limit. With 1, a wake-up also waits until the last pod
-                      has stopped.
+                    description: |-
+                      Most pods. 0 means no limit. With 1, a wake-up also waits until the last pod has stopped. Default: a
+                      StatefulSet's members; else 10 if the workload had several replicas or another field asks for several, and else 1.
                     format: int32
                     maximum: 100000.0
                     minimum: 0.0
+                    nullable: true
                     type: integer
                   metric:
                     default: concurrency
@@ -575,15 +573,15 @@ spec:
                     pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
                     type: string
                   retention:
-                    default: 0s
-                    description: How long the last pod stays after the service became idle.
+                    description: "How long the last pod stays after the service became idle. Default: 0s."
                     maxLength: 32
+                    nullable: true
                     pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
                     type: string
                   scaleDownDelay:
-                    default: 0s
-                    description: How long a lower load must last before pods are removed.
+                    description: "How long a lower load must last before pods are removed. Default: 0s."
                     maxLength: 32
+                    nullable: true
                     pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
                     type: string
                   target:
@@ -610,9 +608,9 @@ spec:
                     minimum: 1.0
                     type: number
                   window:
-                    default: 60s
-                    description: Time over which load is averaged, 6s to 1h.
+                    description: "Time over which load is averaged, 6s to 1h. Default: 60s."
                     maxLength: 32
+                    nullable: true
                     pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
                     type: string
                     x-kubernetes-validations:
@@ -621,9 +619,9 @@ spec:
                 type: object
                 x-kubernetes-validations:
                 - message: minScale must not exceed maxScale
-                  rule: self.maxScale == 0 || self.minScale <= self.maxScale
+                  rule: "!has(self.maxScale) || self.maxScale == 0 || self.minScale <= self.maxScale"
                 - message: activationScale must not exceed maxScale
-                  rule: self.maxScale == 0 || self.activationScale <= self.maxScale
+                  rule: "!has(self.maxScale) || self.maxScale == 0 || self.activationScale <= self.maxScale"
               service:
                 description: >-
                   The Service that callers use. Without one the workload is a worker, scaled by
@@ -885,6 +883,12 @@ spec:
                 - null
                 nullable: true
                 type: string
+              awakeFor:
+                description: >-
+                  What a sleep would harm, while that keeps the workload awake. The condition
+                  Compatible has the remedy.
+                nullable: true
+                type: string
               binding:
                 description: >-
                   What the last valid spec resolved to. Activators serve from it, and deletion
@@ -1000,7 +1004,9 @@ spec:
                   type: object
                 type: array
               defaults:
-                description: "The edition of the spec's defaults that the object keeps: 1 if a release up to 0.6 has adopted it, and else 2."
+                description: >-
+                  The edition of the spec's defaults. An object with less than 3 is from before
+                  release 0.8, and not migrated yet.
                 format: int64
                 nullable: true
                 type: integer
@@ -1034,8 +1040,10 @@ spec:
                 required:
                 - since
                 type: object
-              fixedMembers:
-                description: Set while load adds no pods to these members.
+              keepsReplicas:
+                description: >-
+                  Set while the workload has replicas that Zeroscale means to keep. A zero is
+                  then somebody else's.
                 type: boolean
               keptAwake:
                 description: >-
@@ -1082,8 +1090,8 @@ spec:
                 type: object
               members:
                 description: >-
-                  The pods that a StatefulSet runs with, if it is needed or has
-                  volumeClaimTemplates.
+                  The pods that a StatefulSet runs with, unless the spec leaves their number to
+                  the load.
                 format: int64
                 nullable: true
                 type: integer
@@ -1133,7 +1141,7 @@ spec:
                 description: The Service's selector, if it picks only some of the workload's pods.
                 type: object
               sharedClaim:
-                description: The volume claim for whose sake such a workload gets only one pod at a time.
+                description: The volume claim for whose sake the workload gets only one pod at a time.
                 nullable: true
                 type: string
               sidecarBlocked:
@@ -1172,14 +1180,12 @@ spec:
                   ready beside its sidecar.
                 nullable: true
                 type: string
-              singleReplica:
-                description: >-
-                  Set if the workload had at most one replica when it was adopted, and still
-                  counts as one copy.
-                type: boolean
               state:
                 description: "The conditions in a word: Awake, Dozing, Asleep, Starting, Paused, Failing, Pending or Refused."
                 type: string
+              stopped:
+                description: Set while the workload stays at a zero that somebody else has set.
+                type: boolean
               template:
                 description: What is known of the last pod template.
                 nullable: true

@@ -47,6 +47,7 @@ webhooks:
   # A manifest that lowers the replicas, or leaves them out, would stop pods that are needed.
   # One that raises them from zero could start a second copy of an app beside the one that is stopping.
   # A new retention policy could delete the claims of pods that are just being scaled away.
+  # At zero, a partition would not hold a rollout back, and a further zero would stop nothing.
   - name: workloads.zeroscale.dev
     {{- include "zeroscale.webhook" . }}
     # Only where it can change pods anyway.
@@ -55,8 +56,22 @@ webhooks:
       - name: risky-replicas
         expression: >-
           object.spec.?replicas.orValue(0) < oldObject.spec.?replicas.orValue(0)
-          || (oldObject.spec.?replicas.orValue(0) == 0 && object.spec.?replicas.orValue(0) > 0)
+          || oldObject.spec.?replicas.orValue(0) == 0
           || object.spec.?persistentVolumeClaimRetentionPolicy != oldObject.spec.?persistentVolumeClaimRetentionPolicy
     rules:
       - {apiGroups: [apps], apiVersions: [v1], resources: [deployments, statefulsets], operations: [UPDATE], scope: Namespaced}
+  - name: scales.zeroscale.dev
+    {{- include "zeroscale.webhook" . }}
+    {{- include "zeroscale.injectedNamespaces" (get $added "scales.zeroscale.dev") }}
+    matchConditions:
+      - name: not-the-controller
+        expression: request.userInfo.username != "system:serviceaccount:{{ .Release.Namespace }}:zeroscale-autoscaler"
+      - name: zero-over-zero
+        expression: "[object, oldObject].all(it, it.?spec.?replicas.orValue(0) == 0)"
+    rules:
+      - apiGroups: [apps]
+        apiVersions: [v1]
+        resources: [deployments/scale, statefulsets/scale]
+        operations: [UPDATE]
+        scope: Namespaced
 {{- end }}

@@ -15,6 +15,7 @@ mod services {
     mod lifecycle;
     mod needs;
     mod network;
+    mod one_pod;
     mod pause;
     mod policies;
     mod ports;
@@ -55,5 +56,6 @@ mod system {
     mod tutorial;
     mod twin_with_clients;
     mod upgrade;
+    mod upgrade_with_state;
 }
 mod without_nodes;

@@ -128,9 +128,9 @@ fn inject_target(
     let resources = &settings.sidecar_resources.clone().map_or_else(fitted, Ok)?;
     let secrets = Secrets::of_template(template);
     let has_claim = Storage::of(&workload["spec"]).shared_claim.is_some();
-    let runs_once = spec.has_one_pod()
-        || (has_claim && !workload::has_several_replicas(&workload["spec"]) && !spec.may_share_claim());
-    let is_awaited = runs_once || target.kind == "StatefulSet" || workload::recreates(&workload["spec"]);
+    let replicas = workload["spec"]["replicas"].as_i64().unwrap_or(1);
+    let runs_once = spec.has_one_pod(replicas) || (has_claim && replicas <= 1 && !spec.may_share_claim());
+    let is_awaited = runs_once || target.is_stateful() || workload::recreates(&workload["spec"]);
     let injection =
         Injection { service: name, settings: &settings, port: &port, targets, resources, secrets, is_awaited };
     let injected = injector.inject(template, &injection);

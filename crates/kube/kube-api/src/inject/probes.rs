@@ -41,8 +41,12 @@ pub fn app_probes(spec: &PodSpec) -> Option<Vec<Value>> {
 
 /// Whether a container's readiness probe has a field from a newer Kubernetes, without which it would test something else.
 pub(super) fn has_unknown_field(container: &Value) -> bool {
-    let written = &container["readinessProbe"];
-    serde_json::from_value::<Probe>(written.clone()).is_ok_and(|known| has_more_keys(written, &json!(known)))
+    let mut written = container["readinessProbe"].clone();
+    // From 1.37, the API server may fill in this default.
+    if written["httpGet"]["protocol"] == "HTTP1" {
+        written["httpGet"]["protocol"] = Value::Null;
+    }
+    serde_json::from_value::<Probe>(written.clone()).is_ok_and(|known| has_more_keys(&written, &json!(known)))
 }
 
 fn has_more_keys(written: &Value, known: &Value) -> bool {

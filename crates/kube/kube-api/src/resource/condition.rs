@@ -314,45 +314,61 @@ pub enum Reason {
     /// Helm or another tool sets the workload's `replicas` by server-side apply. Once Zeroscale has scaled the
     /// workload, the warning stays until the template changes or the autoscalers restart.
     ///
-    /// Remedy: Remove `replicas` from the manifest. For a chart that you cannot change, see
-    /// docs/kubernetes/releases.md#gitops.
+    /// Remedy: Let the tool force conflicts, or ignore the field. See docs/kubernetes/releases.md#gitops.
     ReplicasApplied,
-    /// A PodDisruptionBudget's `minAvailable` allows no eviction at `minScale`, or at one pod if that is 0. That blocks
-    /// node drains.
+    /// A PodDisruptionBudget's `minAvailable` allows no eviction at the fewest pods that the workload runs with. That
+    /// blocks node drains.
     ///
     /// Remedy: Give it `maxUnavailable` instead.
     DisruptionBudget,
-    /// The StatefulSet is never scaled down, also not for a pause, because Kubernetes would delete its claims. KEDA
-    /// does not heed that. See docs/tasks/database.md.
-    DeletesClaims,
-    /// The workload's pods would write to one volume claim, so it gets only one pod. The message says if it can get
-    /// more.
+    /// The spec allows several pods, but they would write to one volume claim. The workload gets no further pod.
     ///
     /// Remedy: Set `scaling.maxScale: 1`, or `acknowledge: [shared-claim]` if the pods can share the claim. See
     /// docs/kubernetes/volumes.md.
     SharedClaim,
-    /// A release up to 0.6 has adopted this StatefulSet with `volumeClaimTemplates`, so load still adds and removes its
-    /// members.
-    ///
-    /// Remedy: Set `scaling.activationScale` and `scaling.maxScale` to the number of members. If the volumes are only
-    /// caches, set `maxScale` alone. See docs/kubernetes/volumes.md#statefulsets.
-    MembersScaled,
     /// Another object controls the workload, and its operator may set the replicas too.
     ///
     /// Remedy: Have the operator leave `replicas` unset. See docs/kubernetes/releases.md#replicas-that-others-set.
     ControllingOwner,
-    /// The workload loses what it stores whenever it sleeps.
-    EphemeralData,
-    /// A release up to 0.6 has adopted the service, so our proxies still add their peers to `X-Forwarded-For`. The app
-    /// may take an activator for its client.
+
+    // Stays awake
+    /// Kubernetes would delete the claims of each pod that is scaled away. No pod is removed, also not for a pause.
+    /// KEDA does not heed that.
     ///
-    /// Remedy: Set `forwardedFor: pass` and restart the workload. If the app counts our hops, set `append`. See
-    /// docs/kubernetes/sidecar.md#the-clients-address.
-    ForwardedForAppended,
+    /// Remedy: Set `persistentVolumeClaimRetentionPolicy.whenScaled` to `Retain`, or acknowledge `deletes-claims`.
+    DeletesClaims,
+    /// The rollout is paused, has a partition, or waits for `OnDelete`. After a sleep, all pods would have the new
+    /// template.
+    ///
+    /// Remedy: End the rollout, or acknowledge `held-rollout`.
+    HeldRollout,
+    /// The members of a StatefulSet start in turn, each once the one before is ready. If their readiness probe needs a
+    /// quorum, they never wake.
+    ///
+    /// Remedy: Use the policy `Parallel`, or acknowledge `ordered-members`. See
+    /// docs/kubernetes/volumes.md#statefulsets.
+    OrderedMembers,
+    /// An ephemeral claim or an `emptyDir` would be deleted with its pod.
+    ///
+    /// Remedy: Give the data a persistent volume, or acknowledge `ephemeral-data`. See
+    /// docs/kubernetes/volumes.md#what-keeps-a-service-awake.
+    EphemeralData,
+    /// The pods write to a `hostPath`, and could wake on another node.
+    ///
+    /// Remedy: Tie them to their node with a `nodeSelector`, or acknowledge `host-path`.
+    HostPath,
+    /// The pod template has an annotation of Velero or K8up for a backup that needs a running pod.
+    ///
+    /// Remedy: Back up by volume snapshots, or acknowledge `pod-backup`.
+    PodBackup,
 
     // Paused
     /// True: the replicas are held or left alone. It is also a reason of `Active`, at zero.
     Paused,
+    /// True: somebody else has scaled the workload to zero, so requests get 503.
+    ///
+    /// Remedy: Raise the workload's replicas.
+    Stopped,
     /// KEDA or an HPA writes the replicas, so the pause has no effect.
     ///
     /// Remedy: Pause the ScaledObject or remove the HPA.

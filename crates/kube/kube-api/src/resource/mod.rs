@@ -9,6 +9,7 @@ pub mod metric;
 pub mod needs;
 mod pause;
 mod port;
+pub mod record;
 mod schema;
 mod settings;
 mod signals;

@@ -31,14 +31,12 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// `status` decides the defaults that differ by the release that adopted the object.
+    /// `status` decides the default of `appAddress`.
     pub fn new(spec: &Spec, status: &Status) -> Settings {
         let workload = spec.scale_target_ref.name.as_str();
         let (mut revision, problems) =
             given(spec).resolve(spec.service_name().unwrap_or(workload), Platform::Kubernetes);
         revision.configuration = workload.into();
-        // The schema fills in the defaults, so only another value shows that the user has written one.
-        revision.has_idle_time = settings::idle_time(&revision) != settings::idle_time(&ServiceSpec::named(""));
         let out_of_range = problems.iter().filter(|problem| !problem.is_tolerated).map(|problem| {
             let message = problem.message(|bound| format!("spec.{}", bound.resource));
             Invalid::new(Reason::InvalidSpec, format!("spec.{}", problem.setting.resource), message)
@@ -100,8 +98,7 @@ impl Settings {
         let signals = Signals::new(spec).map(|signals| signals.map(Arc::new));
         invalid.extend(signals.as_ref().err().cloned());
         let app_address = spec.app_address.unwrap_or(status.default_app_address());
-        let default_forwarded_for = if status.is_adopted_earlier() { ForwardedFor::Append } else { ForwardedFor::Pass };
-        let forwarded_for = spec.forwarded_for.unwrap_or(default_forwarded_for);
+        let forwarded_for = spec.forwarded_for.unwrap_or(ForwardedFor::Pass);
         Settings { revision, rules, signals, app_address, forwarded_for, sidecar_resources, invalid }
     }
 }
@@ -162,6 +159,11 @@ fn given(spec: &Spec) -> Given {
             }
             other => given.read(setting, &other.to_string()),
         }
+    }
+    // No number that the owner has written is refused for the sake of a default.
+    let least = spec.scaling.min_scale.max(spec.scaling.activation_scale);
+    if spec.scaling.max_scale.is_none() && f64::from(least) > settings::usual_max_scale().number() {
+        given.set(&settings::MAX_SCALE, least);
     }
     given
 }

@@ -1,6 +1,7 @@
 //! What the user writes.
 //!
-//! A field whose path is in the table of settings gets its default from there, and is checked and applied there.
+//! A field whose path is in the table of settings gets its default from there, and is checked and applied there. The
+//! schema has no default for a field that a rule treats differently once it is written.
 #![allow(clippy::duplicated_attributes, reason = "printer columns share types")]
 
 use super::metric::MetricSpec;
@@ -118,14 +119,14 @@ pub struct Spec {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) app_address: Option<AppAddress>,
     /// With pass, the app gets a trusted caller's X-Forwarded-For unchanged, or else the caller's address. With append,
-    /// each of our proxies adds its peer. Default: pass, or append if status.defaults is 1.
+    /// each of our proxies adds its peer. Default: pass.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub forwarded_for: Option<ForwardedFor>,
     /// The sidecar's requests and limits. Default: the chart's, fitted to the namespace's LimitRanges and quotas.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "any_object")]
     pub(crate) sidecar_resources: Option<Value>,
-    /// Conflicts that you have dealt with: a vendor's name, or shared-claim. A refusal or warning gives the name.
+    /// Risks that you accept, or have dealt with. The message of a refusal or a warning prints the entry.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32), inner(length(max = 63)))]
     pub acknowledge: Vec<String>,
@@ -148,18 +149,25 @@ impl Spec {
         self.service.as_ref().map(|service| service.name.as_str())
     }
 
-    /// Whether the owner has limited the workload to one pod, which also counts one that is stopping.
-    pub fn has_one_pod(&self) -> bool {
-        self.scaling.max_scale == 1 && !self.is_scaled_by_keda()
+    /// Whether a workload that had `replicas` before its adoption gets only one pod, even if it has no volume claim.
+    pub fn has_one_pod(&self, replicas: i64) -> bool {
+        let is_unasked = replicas <= 1 && !self.scaling.allows_several();
+        (is_unasked || self.scaling.max_scale == Some(1)) && !self.is_scaled_by_keda()
     }
 
     /// Whether the owner has allowed several pods on one claim, or leaves their number to KEDA.
     pub fn may_share_claim(&self) -> bool {
-        self.acknowledges_shared_claim() || self.is_scaled_by_keda()
+        self.acknowledges(SHARED_CLAIM) || self.is_scaled_by_keda()
     }
 
-    pub fn acknowledges_shared_claim(&self) -> bool {
-        self.acknowledge.iter().any(|name| name == SHARED_CLAIM)
+    pub fn acknowledges(&self, entry: &str) -> bool {
+        self.acknowledge.iter().any(|own| own == entry)
+    }
+
+    /// The line that adds this entry to those of `acknowledge`.
+    pub fn acknowledging(&self, entry: &str) -> String {
+        let entries = self.acknowledge.iter().map(String::as_str).chain([entry]);
+        format!("`acknowledge: [{}]`", Vec::from_iter(entries).join(", "))
     }
 
     pub fn is_scaled_by_keda(&self) -> bool {
@@ -194,6 +202,10 @@ pub struct TargetRef {
 }
 
 impl TargetRef {
+    pub fn is_stateful(&self) -> bool {
+        self.kind == "StatefulSet"
+    }
+
     /// Whether a pod's owner reference shows that it belongs to such a workload.
     pub fn is_named_by_pods(&self) -> bool {
         matches!(self.kind.as_str(), "Deployment" | "StatefulSet")
@@ -256,9 +268,12 @@ pub enum EndpointsTarget {
 /// How the number of pods is decided.
 #[derive(JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[schemars(extend("x-kubernetes-validations" = [
-    {"rule": "self.maxScale == 0 || self.minScale <= self.maxScale", "message": "minScale must not exceed maxScale"},
     {
-        "rule": "self.maxScale == 0 || self.activationScale <= self.maxScale",
+        "rule": "!has(self.maxScale) || self.maxScale == 0 || self.minScale <= self.maxScale",
+        "message": "minScale must not exceed maxScale"
+    },
+    {
+        "rule": "!has(self.maxScale) || self.maxScale == 0 || self.activationScale <= self.maxScale",
         "message": "activationScale must not exceed maxScale"
     },
 ]))]
@@ -267,9 +282,11 @@ pub struct Scaling {
     /// Pods that always run.
     #[schemars(range(min = 0, max = 100_000))]
     pub min_scale: i32,
-    /// Most pods. 0 means no limit. With 1, a wake-up also waits until the last pod has stopped.
+    /// Most pods. 0 means no limit. With 1, a wake-up also waits until the last pod has stopped. Default: a
+    /// StatefulSet's members; else 10 if the workload had several replicas or another field asks for several, and else 1.
+    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 100_000))]
-    pub(crate) max_scale: i32,
+    pub max_scale: Option<i32>,
     /// Pods to start when the service wakes.
     #[schemars(range(min = 1, max = 100_000))]
     pub activation_scale: i32,
@@ -296,24 +313,27 @@ pub struct Scaling {
     /// Spare capacity needed before requests bypass the activators. 0: as soon as a pod is ready. -1: never.
     #[schemars(range(min = minimum(&settings::BURST_CAPACITY), max = maximum(&settings::BURST_CAPACITY)))]
     pub(crate) target_burst_capacity: i32,
-    /// Time over which load is averaged, 6s to 1h.
+    /// Time over which load is averaged, 6s to 1h. Default: 60s.
+    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-validations" = [{
         "rule": "duration(self) >= duration('6s') && duration(self) <= duration('1h')",
         "message": "must be between 6s and 1h"
     }]))]
-    pub(crate) window: GoDuration,
+    pub(crate) window: Option<GoDuration>,
     /// Length of the panic window, as a share of the window.
     #[schemars(range(min = minimum(&settings::PANIC_WINDOW), max = maximum(&settings::PANIC_WINDOW)))]
     pub(crate) panic_window_percentage: f64,
     /// Load over the panic window, relative to ready capacity, that starts panic mode.
     #[schemars(range(min = minimum(&settings::PANIC_THRESHOLD), max = maximum(&settings::PANIC_THRESHOLD)))]
     pub(crate) panic_threshold_percentage: f64,
-    /// How long a lower load must last before pods are removed.
-    pub(crate) scale_down_delay: GoDuration,
+    /// How long a lower load must last before pods are removed. Default: 0s.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) scale_down_delay: Option<GoDuration>,
     /// How long the activators must be in the path before the last pod is removed.
     pub(crate) grace: GoDuration,
-    /// How long the last pod stays after the service became idle.
-    pub(crate) retention: GoDuration,
+    /// How long the last pod stays after the service became idle. Default: 0s.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) retention: Option<GoDuration>,
     /// Open WebSockets and streams stop keeping the service awake once none has moved data for this long.
     /// It keeps the activators in the path.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -326,7 +346,7 @@ pub struct Scaling {
 impl Scaling {
     /// How many of a StatefulSet's members may run.
     pub fn allows_of(&self, members: i64) -> i64 {
-        match self.own_maximum() {
+        match self.max_scale {
             Some(maximum @ 1..) => members.min(maximum.into()),
             _ => members,
         }
@@ -334,12 +354,12 @@ impl Scaling {
 
     /// Whether the owner has chosen how many pods load may start.
     pub fn sets_scale(&self) -> bool {
-        self.own_maximum().is_some() || self.activation_scale > 1
+        self.max_scale.is_some() || self.activation_scale > 1
     }
 
-    /// `maxScale`, unless it has its default, which is not the owner's word.
-    pub fn own_maximum(&self) -> Option<i32> {
-        (self.max_scale != Scaling::default().max_scale).then_some(self.max_scale)
+    /// Whether the owner has asked for more than one pod.
+    pub fn allows_several(&self) -> bool {
+        self.max_scale.is_some_and(|maximum| maximum != 1) || self.min_scale > 1 || self.activation_scale > 1
     }
 }
 
@@ -347,7 +367,7 @@ impl Default for Scaling {
     fn default() -> Scaling {
         Scaling {
             min_scale: default_number(&settings::MIN_SCALE) as i32,
-            max_scale: default_number(&settings::MAX_SCALE) as i32,
+            max_scale: None,
             activation_scale: default_number(&settings::ACTIVATION_SCALE) as i32,
             metric: Metric::Concurrency,
             target: None,
@@ -356,12 +376,12 @@ impl Default for Scaling {
             behavior: None,
             target_utilization_percentage: default_number(&settings::UTILIZATION),
             target_burst_capacity: default_number(&settings::BURST_CAPACITY) as i32,
-            window: default_duration(&settings::WINDOW),
+            window: None,
             panic_window_percentage: default_number(&settings::PANIC_WINDOW),
             panic_threshold_percentage: default_number(&settings::PANIC_THRESHOLD),
-            scale_down_delay: default_duration(&settings::SCALE_DOWN_DELAY),
+            scale_down_delay: None,
             grace: default_duration(&settings::GRACE),
-            retention: default_duration(&settings::RETENTION),
+            retention: None,
             quiet_after: None,
             doze: Doze::default(),
         }
@@ -451,7 +471,7 @@ impl Default for Timeouts {
 
 /// A duration such as 500ms, 60s or 1m30s.
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct GoDuration(#[schemars(length(max = 32), regex(pattern = DURATION))] String);
+pub(crate) struct GoDuration(#[schemars(length(max = 32), regex(pattern = DURATION))] pub(super) String);
 
 /// A port's number or name. The number is as wide as the API server accepts:
 /// one object that does not decode would stop the watch of all of them.

@@ -8,8 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-const FIRST_DEFAULTS: i64 = 1;
-const CURRENT_DEFAULTS: i64 = 2;
+pub const CURRENT_DEFAULTS: i64 = 3;
 
 /// The observed state.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -42,7 +41,7 @@ pub struct Status {
     /// The default of spec.appAddress: pod, or loopback if a release without that field has managed the object.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub app_address: Option<AppAddress>,
-    /// The edition of the spec's defaults that the object keeps: 1 if a release up to 0.6 has adopted it, and else 2.
+    /// The edition of the spec's defaults. An object with less than 3 is from before release 0.8, and not migrated yet.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub defaults: Option<i64>,
     /// The Service's selector, if it picks only some of the workload's pods.
@@ -77,18 +76,21 @@ pub struct Status {
     /// What the last valid spec.needs resolved to. These stay needed while an entry is invalid.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub needs: Vec<ResolvedNeed>,
-    /// The pods that a StatefulSet runs with, if it is needed or has volumeClaimTemplates.
+    /// The pods that a StatefulSet runs with, unless the spec leaves their number to the load.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub members: Option<i64>,
-    /// Set while load adds no pods to these members.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub fixed_members: bool,
-    /// Set if the workload had at most one replica when it was adopted, and still counts as one copy.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub single_replica: bool,
-    /// The volume claim for whose sake such a workload gets only one pod at a time.
+    /// The volume claim for whose sake the workload gets only one pod at a time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shared_claim: Option<String>,
+    /// Set while the workload has replicas that Zeroscale means to keep. A zero is then somebody else's.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_replicas: bool,
+    /// Set while the workload stays at a zero that somebody else has set.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub stopped: bool,
+    /// What a sleep would harm, while that keeps the workload awake. The condition Compatible has the remedy.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub awake_for: Option<String>,
     /// What NetworkPolicies saw of the last pod, by which they are applied at zero. Set if the namespace has any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_pod: Option<PodTraits>,
@@ -111,23 +113,16 @@ impl Status {
 
     /// The status for the object with this UID. One from a backup has the original's activator ports.
     pub fn for_object(self, uid: Option<String>) -> Status {
-        let defaults =
-            self.defaults.or(Some(if self.is_adopted_earlier() { FIRST_DEFAULTS } else { CURRENT_DEFAULTS }));
         if self.uid.is_none() || self.uid == uid {
-            return Status { uid, defaults, ..self };
+            return Status { uid, ..self };
         }
-        Status { uid, defaults, app_address: self.app_address, members: self.members, ..Status::default() }
+        let Status { defaults, app_address, members, .. } = self;
+        Status { uid, defaults, app_address, members, ..Status::default() }
     }
 
     pub fn default_app_address(&self) -> AppAddress {
         // Releases that knew only loopback have left a binding without the field.
         self.app_address.unwrap_or(if self.binding.is_some() { AppAddress::Loopback } else { AppAddress::Pod })
-    }
-
-    /// Whether a release up to 0.6 has adopted the object. Where a default has changed since, it keeps the old one.
-    pub fn is_adopted_earlier(&self) -> bool {
-        // Those releases have left a binding without the field.
-        self.defaults.map_or(self.binding.is_some(), |defaults| defaults == FIRST_DEFAULTS)
     }
 }
 

@@ -44,7 +44,7 @@ fn a_wrong_setting_decodes_and_is_named() {
         (json!({"doze": {"for": 5}}), "doze.for"),
         (json!({"doze": {"for": "1m", "warm": ["no-slash"]}}), "doze.warm"),
         (json!({"window": "1s"}), "window"),
-        (json!({"minScale": 11}), "minScale"),
+        (json!({"minScale": 11, "maxScale": 10}), "minScale"),
         (json!({"panicWindowPercentage": -5}), "panicWindowPercentage"),
     ] {
         let error = spec(json!({"scaling": scaling})).resolve().unwrap_err();

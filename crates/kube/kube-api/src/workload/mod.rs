@@ -4,6 +4,7 @@ pub mod probes;
 pub mod storage;
 pub mod trial;
 pub mod verdict;
+pub mod zero;
 
 use crate::annotations::short_annotations;
 use crate::cache::{Entry, Key};
@@ -18,6 +19,7 @@ use crate::vendors;
 use crate::vendors::facts::{Marks, PodFacts};
 use crate::workload::probes::Probes;
 use crate::workload::storage::Storage;
+use crate::workload::zero::Zero;
 use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
@@ -47,8 +49,12 @@ pub struct WorkloadInfo {
     pub probes: Probes,
     pub pod_facts: PodFacts,
     pub rollout: Rollout,
-    /// Its rollout is paused, partitioned or left to the user, so a new template does not replace all running pods.
-    pub is_manual: bool,
+    /// Why a new template does not replace all running pods.
+    pub held_by: Option<RolloutHold>,
+    /// Its rollout is held, and some pods lack the template, or may.
+    pub has_outdated_pods: bool,
+    /// For a StatefulSet: its pods start in turn, each once the readiness probe of the one before passes.
+    pub starts_in_order: bool,
     /// How many pods have the template, while others do not.
     pub updated: i64,
     /// Who applies `spec.replicas`. Scaling takes the field from that manager, so it is remembered.
@@ -62,6 +68,10 @@ pub struct WorkloadInfo {
     /// Its strategy starts new pods only when all old ones are gone.
     pub recreates: bool,
     pub has_several_replicas: bool,
+    /// Set while it has no replicas.
+    pub zero: Option<Zero>,
+    /// Whether its last manifest says `replicas: 0`, if that is known.
+    pub manifest_has_zero: Option<bool>,
     /// The message of a Deployment's ReplicaFailure condition.
     pub replica_failure: Option<String>,
     /// How long a rollout may make no progress.
@@ -87,6 +97,14 @@ pub struct Overruled {
     pub time: Timestamp,
 }
 
+/// How the owner keeps a rollout from going on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RolloutHold {
+    Paused,
+    Partition,
+    OnDelete,
+}
+
 /// How far the template has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rollout {
@@ -110,13 +128,16 @@ impl Entry for WorkloadInfo {
         let strategy = &spec["updateStrategy"];
         let surge = &spec["strategy"]["rollingUpdate"]["maxSurge"];
         let count = |key: &str| status[key].as_i64().unwrap_or(0);
-        let is_manual = spec["paused"] == true
-            || strategy["type"] == "OnDelete"
-            || strategy["rollingUpdate"]["partition"].as_i64() > Some(0);
+        let held_by = match strategy["rollingUpdate"]["partition"].as_i64() {
+            _ if spec["paused"] == true => Some(RolloutHold::Paused),
+            _ if strategy["type"] == "OnDelete" => Some(RolloutHold::OnDelete),
+            Some(1..) => Some(RolloutHold::Partition),
+            _ => None,
+        };
         let is_observed = Some(count("observedGeneration")) >= object.metadata.generation;
         let is_started = is_observed && count("replicas") > 0 && count("updatedReplicas") == count("replicas");
-        let previous = previous.filter(|old| old.template == template);
-        let was_proven = previous.is_some_and(|old| old.rollout == Rollout::Proven);
+        let same_template = previous.filter(|old| old.template == template);
+        let was_proven = same_template.is_some_and(|old| old.rollout == Rollout::Proven);
         let mut conditions = status["conditions"].as_array().into_iter().flatten();
         let failure =
             conditions.find(|condition| condition["type"] == "ReplicaFailure" && condition["reason"] == "FailedCreate");
@@ -128,30 +149,35 @@ impl Entry for WorkloadInfo {
         let labels = metadata.labels.unwrap_or_default();
         let controller = object.owner_references().iter().find(|owner| owner.controller == Some(true));
         let last_applied = object.annotations().get(LAST_APPLIED_ANNOTATION);
-        WorkloadInfo {
+        let probes = Probes::of(&spec["template"]["spec"]);
+        let info = WorkloadInfo {
             name,
             ports: ports
                 .filter_map(|port| Some((port["name"].as_str()?.to_owned(), port["containerPort"].as_i64()?)))
                 .collect(),
             template,
             updated: if is_observed && !is_started && !was_proven { count("updatedReplicas") } else { 0 },
-            replicas_applier: replicas_applier(&object, previous.and_then(|old| old.replicas_applier.as_ref())),
+            replicas_applier: replicas_applier(&object, same_template.and_then(|old| old.replicas_applier.as_ref())),
             last_applied_replicas: last_applied.and_then(|json| replicas_in_manifest(json)),
             controller: controller.map(|owner| format!("{} {}", owner.kind, owner.name)),
             may_surge: !recreates(spec) && *surge != 0 && *surge != "0%",
             recreates: recreates(spec),
-            has_several_replicas: has_several_replicas(spec),
+            has_several_replicas: spec["replicas"].as_i64() > Some(1),
+            zero: zero::of(&object, previous),
+            manifest_has_zero: None,
             pod_facts: PodFacts {
                 marks: Marks { labels: labels.clone(), annotations },
                 meshes: containers().filter_map(|container| vendors::mesh_of(container["name"].as_str()?)).collect(),
                 use_host_network: spec["template"]["spec"]["hostNetwork"] == true,
             },
             labels,
-            probes: Probes::of(&spec["template"]["spec"]),
-            is_manual,
+            starts_in_order: probes.has_readiness && spec["podManagementPolicy"] != "Parallel",
+            probes,
+            held_by,
+            has_outdated_pods: held_by.is_some() && (!is_observed || count("updatedReplicas") < count("replicas")),
             rollout: match is_started {
                 _ if was_proven || (is_started && count("availableReplicas") > 0) => Rollout::Proven,
-                _ if is_manual => Rollout::Manual,
+                _ if held_by.is_some() => Rollout::Manual,
                 true => Rollout::Started,
                 false => Rollout::Pending,
             },
@@ -160,7 +186,8 @@ impl Entry for WorkloadInfo {
             progress_deadline: spec["progressDeadlineSeconds"].as_u64().map_or(PROGRESS_DEADLINE, Duration::from_secs),
             storage: Storage::of(spec),
             overruled: object.annotations().get(OVERRULED_ANNOTATION).and_then(|json| serde_json::from_str(json).ok()),
-        }
+        };
+        WorkloadInfo { manifest_has_zero: zero::is_in_manifest(&object, &info, previous), ..info }
     }
 
     fn keys(&self) -> Vec<Key> {
@@ -169,27 +196,15 @@ impl Entry for WorkloadInfo {
 }
 
 impl WorkloadInfo {
-    /// See [`declares_one_replica`].
+    /// Whether its manifest is known to say `replicas: 1`. One that leaves the field out gives it one replica too.
     pub fn declares_one_replica(&self) -> bool {
         let server_side = self.replicas_applier.as_ref().and_then(|applier| applier.replicas);
         server_side == Some(1) || self.last_applied_replicas == Some(1)
     }
 }
 
-/// Whether a workload's manifest is known to say `replicas: 1`. One that leaves the field out gives it one replica too.
-pub fn declares_one_replica(object: &Value) -> bool {
-    let metadata = &object["metadata"];
-    let last_applied = metadata["annotations"][LAST_APPLIED_ANNOTATION].as_str().and_then(replicas_in_manifest);
-    let is_applied = appliers::summary(&metadata["managedFields"].to_string()).contains(appliers::REPLICAS);
-    object["spec"]["replicas"] == 1 && (is_applied || last_applied == Some(1))
-}
-
 pub(crate) fn recreates(spec: &Value) -> bool {
     spec["strategy"]["type"] == "Recreate"
-}
-
-pub(crate) fn has_several_replicas(spec: &Value) -> bool {
-    spec["replicas"].as_i64() > Some(1)
 }
 
 /// The number of a Service port's target, unless that has a name which no known template shows.

@@ -1,6 +1,7 @@
 //! What the probes of a pod template say about the app.
 
 use super::storage::elements;
+use crate::names::SIDECAR;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,6 +14,8 @@ pub struct Probes {
     pub(crate) tls_ports: BTreeSet<i64>,
     /// The least time from the start of a pod until it is ready, by its probes' `initialDelaySeconds`.
     pub delay: Duration,
+    /// A container of the app has a readiness probe.
+    pub(crate) has_readiness: bool,
 }
 
 impl Probes {
@@ -23,6 +26,7 @@ impl Probes {
             for kind in ["startupProbe", "readinessProbe", "livenessProbe"] {
                 probes.add(container, &container[kind]);
             }
+            probes.has_readiness |= container["name"] != SIDECAR && container["readinessProbe"].is_object();
         }
         probes
     }

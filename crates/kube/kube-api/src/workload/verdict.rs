@@ -102,6 +102,7 @@ impl Reader {
             names.extend(further);
             let own = match dependency.spec.pause(dependency.annotations()) {
                 Ok(Some(Pause::At(0))) => Verdict::Failed("it is paused at zero".to_owned()),
+                _ if is_stopped(&dependency) => Verdict::Failed("somebody has scaled it to zero".to_owned()),
                 _ => self.alone(&dependency).await?,
             };
             verdict = with_dependency(verdict, &name, own);
@@ -135,6 +136,10 @@ fn awaited(object: &ScaledService) -> Vec<String> {
     needs.filter(|need| need.ready).map(|need| need.name.clone()).collect()
 }
 
+fn is_stopped(object: &ScaledService) -> bool {
+    object.status.as_ref().is_some_and(|status| status.stopped)
+}
+
 /// Nothing waits for such a dependency.
 fn is_refused(object: &ScaledService) -> bool {
     let unbound = object.status.as_ref().filter(|status| status.binding.is_none());
@@ -166,7 +171,8 @@ pub fn judge(object: &ScaledService, workload: DynamicObject) -> Verdict {
     let Some((status, ready)) = status.zip(status.and_then(|status| status.condition(&ConditionType::Ready))) else {
         return Verdict::Open("Zeroscale has not seen the ScaledService yet".to_owned());
     };
-    let is_held = object.spec.is_scaled_by_keda() || object.spec.pause(object.annotations()) != Ok(None);
+    let is_held =
+        object.spec.is_scaled_by_keda() || object.spec.pause(object.annotations()) != Ok(None) || is_stopped(object);
     let is_manual = workload.rollout == Rollout::Manual;
     let obstacle = status.condition(&ConditionType::Active).filter(|active| active.reason.failure().is_some());
     let detail = obstacle.map(|active| format!("; {}", active.message)).unwrap_or_default();

@@ -6,12 +6,13 @@ use crate::context::Context;
 use crate::inputs::Inputs;
 use crate::progress::Latest;
 use crate::resolution::{Resolution, Resolved};
-use crate::{bind, checks, members, one_copy, read};
+use crate::{bind, checks, members, one_copy, read, record, sleep};
+use kube::ResourceExt;
 use kube_api::cache::{Entry, Key};
 use kube_api::client::errors::message;
 use kube_api::inject::extended_grace_seconds;
 use kube_api::name::{Name, name_of};
-use kube_api::names::{self, INJECT_LABEL, SELECTOR_ANNOTATION};
+use kube_api::names::{self, INJECT_LABEL, LAST_APPLIED_ANNOTATION, RECORD_ANNOTATION, SELECTOR_ANNOTATION};
 use kube_api::resource::condition::Reason;
 use kube_api::resource::spec::ScaledService;
 use kube_api::resource::status::Status;
@@ -99,7 +100,12 @@ fn as_applied(context: &Context, mut object: ScaledService) -> ScaledService {
     let live = context.caches.objects.get(&name_of(&object));
     object.status = live.as_ref().and_then(|live| live.status.clone());
     object.metadata.uid = live.as_ref().and_then(|live| live.metadata.uid.clone());
-    object.metadata.finalizers = live.and_then(|live| live.metadata.finalizers.clone());
+    object.metadata.finalizers = live.as_ref().and_then(|live| live.metadata.finalizers.clone());
+    if let Some(record) = live.as_ref().and_then(|live| live.annotations().get(RECORD_ANNOTATION)) {
+        object.annotations_mut().insert(RECORD_ANNOTATION.to_owned(), record.clone());
+    }
+    let manifest = json!({"spec": object.spec}).to_string();
+    object.annotations_mut().insert(LAST_APPLIED_ANNOTATION.to_owned(), manifest);
     object
 }
 
@@ -129,12 +135,17 @@ async fn check(
             return Ok(refused.causes.iter().map(|cause| (REFUSED, format!("{}: {cause}", cause.reason))).collect());
         }
     };
-    // The status as the first pass stores it.
-    let stored = read::inputs(context, &object, &before).stored_status();
+    // The record and the status as the first passes store them.
+    let first = read::inputs(context, &object, &before);
+    let record = record::next(&first, Some(&resolved.binding), resolved.replicas);
     let additional_routes = resolved.additional_routes.clone();
-    let single_replica = one_copy::is_bound_as_single(&stored, &resolved.binding);
-    let binding = Some(resolved.binding.clone());
-    let status = Status { binding, additional_routes, single_replica, ..stored };
+    let mut status = Status { binding: Some(resolved.binding.clone()), additional_routes, ..first.stored_status() };
+    object.annotations_mut().insert(RECORD_ANNOTATION.to_owned(), json!(record).to_string());
+    object.status = Some(status.clone());
+    let bound = assume(context, &object);
+    let inputs = read::inputs(context, &object, &bound);
+    status.members = members::count(&inputs, &context.latest(&bound.name), resolved.replicas);
+    status.shared_claim = one_copy::limiting_claim(&inputs).map(str::to_owned);
     object.status = Some(status.clone());
     let after = assume(context, &object);
     let inputs = read::inputs(context, &object, &after);
@@ -142,6 +153,7 @@ async fn check(
     let mut lines = Vec::from_iter(warnings.chain(missing_label(context, &inputs)).map(|text| (WARNING, text)));
     let changes = changes(&before, &inputs, &context.latest(&after.name), &resolved);
     lines.extend(changes.into_iter().map(|text| (CHANGE, text)));
+    lines.extend(after.how_to_add_pods().map(|line| ("advice", line)));
     lines.extend(probe_delay(&inputs));
     lines.insert(
         0,
@@ -194,17 +206,14 @@ fn changes(before: &Scaled, inputs: &Inputs<'_>, latest: &Latest, resolved: &Res
 fn range_of_replicas(inputs: &Inputs<'_>, latest: &Latest, resolved: &Resolved) -> String {
     let Resolved { binding, replicas: now, .. } = resolved;
     let bounds = &inputs.scaled.settings.revision.bounds;
-    let with_members = |wanted: i32| members::round(inputs, latest, wanted.into(), *now);
-    let maximum = match bounds.max_scale {
-        _ if one_copy::claim(inputs).is_some() => 1,
-        _ if members::are_fixed(inputs) => with_members(1),
-        maximum => with_members(maximum),
+    let with_members = |wanted: i64| members::round(inputs, latest, wanted, *now);
+    let most = match bounds.max_scale {
+        0 => "any number".to_owned(),
+        maximum => with_members(maximum.into()).to_string(),
     };
-    let most = if maximum > 0 { maximum.to_string() } else { "any number".to_owned() };
-    let least = with_members(bounds.min_scale);
+    let least = with_members(sleep::least_replicas(inputs, (*now).max(1)).max(bounds.min_scale.into()));
     let proviso = match with_members(1) {
-        _ if members::are_fixed(inputs) => "; each member has its own volumes, so all run or none".to_owned(),
-        members @ 2.. => format!("; its {members} members run all or none"),
+        members @ 2.. if !members::are_fixed(inputs) => format!("; its {members} members run all or none"),
         _ => String::new(),
     };
     format!("the replicas of {}, now {now}, follow the load from {least} to {most}{proviso}", binding.target)

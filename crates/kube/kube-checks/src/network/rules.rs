@@ -1,6 +1,7 @@
 //! What is kept of a NetworkPolicy, and what its rules match. No I/O.
 
 use http_proxy::message::trust::Ranges;
+use ipnet::IpNet;
 use k8s_openapi::api::networking::v1::{NetworkPolicy, NetworkPolicyPeer as Peer, NetworkPolicyPort};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
@@ -42,6 +43,13 @@ pub(super) struct Subject {
     pub(super) ips: Vec<IpAddr>,
 }
 
+/// From 1.36, the API server keeps a stored range such as `10.0.0.1/24`, but refuses it in our copy.
+fn clear_host_bits(range: &mut String) {
+    if let Ok(network) = range.parse::<IpNet>() {
+        *range = network.trunc().to_string();
+    }
+}
+
 impl Entry for PolicyInfo {
     type Object = NetworkPolicy;
 
@@ -51,6 +59,9 @@ impl Entry for PolicyInfo {
             let mut peers = peers.unwrap_or_default();
             for peer in peers.iter_mut().filter(|peer| peer.ip_block.is_none()) {
                 peer.namespace_selector.get_or_insert_with(|| of_namespace(&name.namespace));
+            }
+            for block in peers.iter_mut().filter_map(|peer| peer.ip_block.as_mut()) {
+                block.except.iter_mut().flatten().chain([&mut block.cidr]).for_each(clear_host_bits);
             }
             Rule { peers, ports: ports.unwrap_or_default() }
         };

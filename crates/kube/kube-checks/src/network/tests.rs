@@ -321,3 +321,14 @@ fn hundreds_of_services_need_few_entries_and_a_restricted_one_gets_a_port_that_w
 fn entry<T: Entry>(name: &str, object: serde_json::Value) -> std::sync::Arc<T> {
     T::new(kube_api::name::Name::new("shop", name), serde_json::from_value(object).unwrap(), None).into()
 }
+
+#[test]
+fn a_range_is_copied_without_its_host_bits() {
+    let peers =
+        json!([{"ipBlock": {"cidr": "10.99.0.1/24", "except": ["10.99.0.9/29"]}}, {"ipBlock": {"cidr": "fd00::1/64"}}]);
+    let policy = json!({"spec": {"policyTypes": ["Ingress"], "ingress": [{"from": peers}]}});
+    let policy = PolicyInfo::new(Name::new("shop", "web"), from_value(policy).unwrap(), None);
+    let expected =
+        json!([{"ipBlock": {"cidr": "10.99.0.0/24", "except": ["10.99.0.8/29"]}}, {"ipBlock": {"cidr": "fd00::/64"}}]);
+    assert_eq!(json!(policy.ingress.unwrap()[0].peers), expected);
+}

@@ -5,6 +5,8 @@
 //!
 //! The adopted pods go one at a time. A spare pod starts, one adopted pod is removed, and a stable window passes in
 //! which the load of its clients shows.
+//!
+//! A single pod that may get no spare goes to sleep instead. Its clients' new requests are held, and wake the next pod.
 
 use super::phase::Steady;
 use super::plan::{PROXY_DELAY, Plan, SLOW_POLL};
@@ -102,6 +104,9 @@ pub(super) fn hold(inputs: &Inputs<'_>, latest: &Latest, ordered: i64, current: 
     // We cannot replace these pods, so they stay until their owner restarts them.
     if inputs.needs_restart(Some(&adopted)) {
         return Some(keep(adopted.count));
+    }
+    if !inputs.can_replace(&pods) {
+        return (!is_settled(inputs, latest, &pods)).then(|| keep(adopted.count));
     }
     // The ordered pods serve the counted load, and each adopted pod serves its own clients. The spare pod takes the
     // clients of the next adopted pod that goes. The total is at most one more than the pods that were adopted.

@@ -13,7 +13,7 @@ use kube_api::resource::{Invalid, Pause};
 use kube_api::workload::trial::{Trial, trial};
 use kube_checks::inputs::Inputs;
 use kube_checks::progress::Latest;
-use kube_checks::{checks, one_copy, stateful};
+use kube_checks::{checks, one_copy, sleep};
 use kube_watch::cluster::pod::PodInfo;
 use kube_watch::doze::Dozing;
 use kube_watch::signals::Health;
@@ -46,12 +46,13 @@ pub(super) fn others(observed: Observed<'_>, next: &Status) -> Vec<(ConditionTyp
     let Observed { inputs, replicas, .. } = observed;
     let scaled = inputs.scaled;
     let binding = scaled.status.binding.as_ref();
+    let paused = binding.and(scaled.pause).map(|pause| paused(inputs, replicas, pause));
     let states = [
         (ConditionType::Active, binding.map(|_| last_start::remembered(inputs, active(observed, next)))),
         (ConditionType::SidecarInjected, scaled.route().map(|route| sidecar(inputs, route, next))),
         (ConditionType::SignalsHealthy, inputs.health.clone().map(signals)),
         (ConditionType::Compatible, binding.map(|_| compatible(inputs, next))),
-        (ConditionType::Paused, binding.and(scaled.pause).map(|pause| paused(inputs, replicas, pause))),
+        (ConditionType::Paused, next.stopped.then(|| stopped(inputs)).or(paused)),
     ];
     states.into_iter().filter_map(|(kind, state)| Some((kind, state?))).collect()
 }
@@ -70,7 +71,8 @@ pub(super) fn ready(inputs: &Inputs<'_>, invalid: Option<&Invalid>, next: &Statu
             } else {
                 "Signals scale the workload"
             };
-            (True, Reason::Managed, message.to_owned())
+            let parts = [message.to_owned()].into_iter().chain(inputs.scaled.how_to_add_pods());
+            (True, Reason::Managed, Vec::from_iter(parts).join("; "))
         }
         Steady::TakingOver(route) => {
             let first = format!("the autoscaler must first reach each of them on port {}", route.activator_port);
@@ -84,6 +86,7 @@ pub(super) fn ready(inputs: &Inputs<'_>, invalid: Option<&Invalid>, next: &Statu
             };
             let mut parts = vec![summary.to_owned()];
             parts.extend(checks::adaptations(inputs));
+            parts.extend(inputs.scaled.how_to_add_pods());
             (True, Reason::Managed, parts.join("; "))
         }
     }
@@ -94,6 +97,7 @@ fn template_trial(inputs: &Inputs<'_>, next: &Status) -> Option<State> {
     // Helm and Flux wait for a workload's own rollout, but at zero that is complete at once. So `Ready` makes them wait
     // for the trial instead.
     let is_tried_at_zero = inputs.scaled.pause.is_none()
+        && !next.stopped
         && !inputs.scaled.spec.is_scaled_by_keda()
         && !inputs.pods.all.iter().any(|pod| pod.is_serving());
     match trial(inputs.workload.info.as_ref()?, next.template.as_ref()) {
@@ -116,7 +120,7 @@ pub(super) fn summary(status: &Status) -> &'static str {
         let is_refused = status.condition(&ConditionType::Ready).is_some_and(|ready| ready.status == False);
         return if is_refused { "Refused" } else { "Pending" };
     };
-    if reason(ConditionType::Paused) == Some(&Reason::Paused) {
+    if matches!(reason(ConditionType::Paused), Some(Reason::Paused | Reason::Stopped)) {
         return "Paused";
     }
     if active.failure().is_some() || reason(ConditionType::Ready) == Some(&Reason::TemplateFailed) {
@@ -360,9 +364,19 @@ fn compatible(inputs: &Inputs<'_>, next: &Status) -> State {
     (False, reason.clone(), texts.join(". "))
 }
 
+fn stopped(inputs: &Inputs<'_>) -> State {
+    let target = &inputs.scaled.spec.scale_target_ref;
+    let command = format!("kubectl scale {}/{} --replicas 1", target.kind.to_ascii_lowercase(), target.name);
+    (
+        True,
+        Reason::Stopped,
+        format!("Somebody has scaled {target} to zero, and it stays there; to resume, run `{command}`"),
+    )
+}
+
 fn paused(inputs: &Inputs<'_>, replicas: Option<i64>, pause: Pause) -> State {
     // An HPA does not scale a workload that is at zero.
-    if inputs.scaled.spec.is_scaled_by_keda() || (inputs.workload.has_hpa && replicas != Some(0)) {
+    if inputs.scaled.spec.is_scaled_by_keda() || (inputs.workload.has_hpa() && replicas != Some(0)) {
         return (
             False,
             Reason::ScaledElsewhere,
@@ -370,7 +384,7 @@ fn paused(inputs: &Inputs<'_>, replicas: Option<i64>, pause: Pause) -> State {
         );
     }
     match pause {
-        Pause::At(count) if replicas > Some(count.into()) && stateful::risks_claims(inputs) => {
+        Pause::At(count) if replicas > Some(count.into()) && sleep::risks_claims(inputs) => {
             (False, Reason::DeletesClaims, "The replicas stay, because lowering them would delete claims".to_owned())
         }
         Pause::At(2..) if let Some(claim) = one_copy::claim(inputs) => {

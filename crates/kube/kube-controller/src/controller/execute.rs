@@ -27,7 +27,7 @@ pub(super) async fn execute<T>(context: &Context, inputs: &Inputs<'_>, plan: Pla
     let name = &scaled.name;
     for write in plan.writes {
         match write {
-            Write::Finalizers(patch) => context.patch::<ScaledService>(name, patch).await?,
+            Write::Metadata(patch) => context.patch::<ScaledService>(name, patch).await?,
             Write::Status(status) => {
                 // The cached resource version makes a stale write a conflict.
                 let object = ScaledService { status: Some(*status), ..object.clone() };

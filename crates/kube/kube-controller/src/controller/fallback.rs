@@ -169,18 +169,28 @@ pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, symptoms: &Symptoms) ->
     plan.remember(move |progress, now| {
         progress.stuck_since = if some_stuck { progress.stuck_since.or(Some(now)) } else { None };
     });
+    for pod in replaced(inputs, latest, symptoms) {
+        if !restarts_from_zero(inputs) {
+            plan.writes.push(Write::DeletePod(pod.name.clone(), pod.uid.clone()));
+        } else if !inputs.scaled.status.keeps_replicas {
+            plan.scale_to(0);
+        }
+    }
+    plan
+}
+
+/// Whether a step to zero is due, although the load wants a pod.
+pub(super) fn is_restart_due(inputs: &Inputs<'_>, latest: &Latest, symptoms: &Symptoms) -> bool {
+    restarts_from_zero(inputs) && !replaced(inputs, latest, symptoms).is_empty()
+}
+
+fn replaced<'a>(inputs: &'a Inputs<'_>, latest: &Latest, symptoms: &Symptoms) -> Vec<&'a Arc<PodInfo>> {
     // Nothing would recreate a pod without an owner.
     let owned = inputs.pods.live().filter(|pod| pod.workload.is_some());
     let is_blamed =
         |pod: &PodInfo| stored(inputs, latest).is_some() && blame_pod(inputs, latest, symptoms, pod).is_some();
-    let replaced = owned.filter(|pod| is_blamed(pod) || has_outdated_sidecar(inputs, pod));
-    for pod in replaced.chain(template::stuck_pods(inputs)) {
-        match restarts_from_zero(inputs) {
-            true => plan.scale_to(0),
-            false => plan.writes.push(Write::DeletePod(pod.name.clone(), pod.uid.clone())),
-        }
-    }
-    plan
+    let faulty = owned.filter(|pod| is_blamed(pod) || has_outdated_sidecar(inputs, pod));
+    faulty.chain(template::stuck_pods(inputs)).collect()
 }
 
 /// Whether the only pod must stop before the next starts. A ReplicaSet would replace a deleted one at once.

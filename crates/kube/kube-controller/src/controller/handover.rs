@@ -5,18 +5,19 @@
 use super::conditions::Observed;
 use super::events::{EventReason, publish};
 use super::fallback::Symptoms;
-use super::finalizer::set_finalizer;
+use super::finalizer::{set_finalizer, set_finalizer_and_record};
 use super::phase::Change;
 use super::plan::{PROXY_DELAY, Pass, Plan, Write};
 use super::{adopt, overruled, report, route, saved_selector, slices};
 use kube::runtime::events::EventType;
 use kube_api::resource::condition::Reason;
+use kube_api::resource::record::Record;
 use kube_api::resource::status::{Binding, Status};
 use kube_checks::inputs::{BoundService, Inputs};
 use kube_checks::objects::ServiceInfo;
 use kube_checks::progress::{Latest, Progress};
 use kube_checks::resolution::{Resolution, Resolved};
-use kube_checks::{one_copy, stateful};
+use kube_checks::{one_copy, record, sleep};
 use kube_watch::view::Stall;
 use std::time::Duration;
 
@@ -46,7 +47,10 @@ impl Handover<'_> {
             return plan.ends_in(Pass::Continues);
         }
         match *change {
-            Change::AddingFinalizer => plan.writes.push(set_finalizer(self.inputs.object, true)),
+            Change::AddingFinalizer(new) => {
+                let record = record::next(self.inputs, Some(&new.binding), new.replicas);
+                plan.writes.push(set_finalizer_and_record(self.inputs.object, true, &record));
+            }
             Change::Binding(new) => plan.writes.push(store_binding(self.inputs.stored_status(), new)),
             Change::Rebinding { old, new } => self.rebind(old, new, &mut plan),
             Change::FollowingSelector { old, selector } => {
@@ -86,9 +90,8 @@ impl Handover<'_> {
             self.restore_replicas(old, plan);
         }
         if is_new_target {
-            status.shared_claim = None;
-            status.members = None;
-            status.fixed_members = false;
+            status = Status { shared_claim: None, members: None, keeps_replicas: false, stopped: false, ..status };
+            plan.remember(|progress, _| (progress.settled_at, progress.outside_change) = (None, None));
         }
         plan.writes.push(store_binding(status, new));
     }
@@ -117,7 +120,12 @@ impl Handover<'_> {
                 return plan.ends_in(Pass::Continues);
             }
         }
-        plan.writes.push(set_finalizer(object, false));
+        // The replicas are the owner's again, so the next adoption must read them anew.
+        let record = Record { unwritten: scaled.record.unwritten.clone(), ..Record::default() };
+        plan.writes.push(match scaled.deleting {
+            true => set_finalizer(object, false),
+            false => set_finalizer_and_record(object, false, &record),
+        });
         plan.ends_in(Pass::Released)
     }
 
@@ -223,12 +231,12 @@ impl Handover<'_> {
     fn restore_replicas(&self, binding: &Binding, plan: &mut Plan) {
         let inputs = self.inputs;
         let Some(current) = self.replicas else { return };
-        if inputs.scaled.spec.is_scaled_by_keda() || (inputs.workload.has_hpa && current > 0) {
+        if inputs.scaled.spec.is_scaled_by_keda() || (inputs.workload.has_hpa() && current > 0) {
             return;
         }
         if let Some(asked_for) = overruled::at_deletion(inputs, self.latest, current) {
             // Lowering a StatefulSet's replicas can delete its volume claims.
-            if asked_for > current || (asked_for < current && !stateful::risks_claims(inputs)) {
+            if asked_for > current || (asked_for < current && !sleep::risks_claims(inputs)) {
                 plan.writes.push(Write::Replicas(asked_for));
             }
             return;
@@ -273,7 +281,6 @@ fn start_release_timer(plan: &mut Plan) {
 }
 
 fn store_binding(mut status: Status, Resolved { binding, additional_routes, .. }: &Resolved) -> Write {
-    status.single_replica = one_copy::is_bound_as_single(&status, binding);
     status.binding = Some(binding.clone());
     status.additional_routes = additional_routes.clone();
     Write::Status(status.into())

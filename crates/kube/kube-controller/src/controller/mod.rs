@@ -37,6 +37,7 @@ mod probes;
 mod profile;
 mod recheck;
 mod reconcile;
+mod record;
 mod replicas;
 mod report;
 mod route;
@@ -45,6 +46,7 @@ mod scale;
 mod slices;
 pub mod start;
 mod status;
+mod stop;
 mod sweep;
 mod template;
 #[cfg(test)]

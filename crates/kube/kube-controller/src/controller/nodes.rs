@@ -21,8 +21,8 @@ fn obstacle(inputs: &Inputs<'_>, Stranded { pod, cause }: &Stranded) -> Option<&
             "it is replaced only when the node returns, is deleted, or gets the taint node.kubernetes.io/out-of-service",
         );
     }
-    if pod.started.is_some() && one_copy::claim(inputs).is_some() {
-        return Some("it may still write to its claim, so it stays until Kubernetes evicts it");
+    if pod.started.is_some() && one_copy::forbids_spare(inputs) {
+        return Some("it may still run, and the app runs once, so it stays until Kubernetes evicts it");
     }
     if pod.stays_on_node {
         return Some("its tolerations keep it there");

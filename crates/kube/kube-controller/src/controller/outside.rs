@@ -4,6 +4,7 @@
 //! delete pods as fast as they can.
 
 use super::plan::Plan;
+use super::stop;
 use kube_api::workload::Overruled;
 use kube_checks::inputs::Inputs;
 use kube_checks::progress::{Latest, OutsideChange};
@@ -16,19 +17,29 @@ const LEFT_ALONE_MIN: Duration = Duration::from_secs(20);
 const REPEATED_WITHIN: Duration = Duration::from_secs(10);
 
 /// Notes whether somebody else has changed the replicas. `replicas` are those from before this pass has scaled.
-pub(super) fn plan(latest: &Latest, replicas: Option<i64>) -> Plan {
+pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, replicas: Option<i64>) -> Plan {
     let mut plan = Plan::default();
-    if let Some(change) = replicas.and_then(|current| new_change(latest, current)) {
+    let Some(current) = replicas else {
+        // The next workload of that name starts afresh.
+        plan.remember(|progress, _| (progress.settled_at, progress.outside_change) = (None, None));
+        return plan;
+    };
+    if let Some(change) = new_change(inputs, latest, current) {
         plan.remember(move |progress, _| {
             progress.settled_at = replicas;
             progress.outside_change = Some(change);
         });
     }
+    if current == 0 && stop::is_expected(inputs) {
+        plan.remember(|progress, _| progress.end_outside_change());
+    }
     plan
 }
 
-fn new_change(latest: &Latest, current: i64) -> Option<OutsideChange> {
-    let expected = latest.progress.settled_at?;
+fn new_change(inputs: &Inputs<'_>, latest: &Latest, current: i64) -> Option<OutsideChange> {
+    // A new leader knows only whether there were any replicas.
+    let by_status = (current == 0 && inputs.scaled.status.keeps_replicas).then_some(1);
+    let expected = latest.progress.settled_at.or(by_status)?;
     if current == expected {
         return None;
     }

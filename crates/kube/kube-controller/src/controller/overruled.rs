@@ -3,6 +3,7 @@
 //! A *release* of the owner's manifests, such as a Helm upgrade, writes its objects one by one. If it sets the replicas
 //! and then pauses or deletes the ScaledService, the result must be the same as if it had set the replicas last.
 
+use super::stop;
 use kube_api::workload::Overruled;
 use kube_checks::inputs::Inputs;
 use kube_checks::progress::Latest;
@@ -19,9 +20,12 @@ pub(super) fn pending(inputs: &Inputs<'_>, latest: &Latest) -> Option<Overruled>
     (is_recent && !is_obeyed).then_some(last)
 }
 
-/// The replicas that the owner has set around the deletion of the ScaledService, if any. `current` is the
-/// workload's replicas.
+/// The replicas that the owner has set around the deletion of the ScaledService, or a zero that still holds. `current`
+/// is the workload's replicas.
 pub(super) fn at_deletion(inputs: &Inputs<'_>, latest: &Latest, current: i64) -> Option<i64> {
+    if current == 0 && stop::of(inputs, latest, current).is_some() {
+        return Some(0);
+    }
     let deleted_at = inputs.object.metadata.deletion_timestamp.as_ref()?.0;
     // `settled_at` is the number of replicas that we know of, so any other number is the owner's change.
     let has_just_changed = latest.progress.settled_at.is_some_and(|expected| expected != current);

@@ -21,7 +21,7 @@ pub(super) enum Phase<'a> {
 /// The phases of a handover.
 pub(super) enum Change<'a> {
     /// The spec is valid, and the object lacks our finalizer.
-    AddingFinalizer,
+    AddingFinalizer(&'a Resolved),
     /// The spec is valid, and no binding is stored.
     Binding(&'a Resolved),
     /// The spec is valid, and resolves to another binding or other routes than the stored ones.
@@ -78,7 +78,7 @@ impl Steady<'_> {
 /// Returns the change that a valid spec needs, if any.
 fn adoption<'a>(object: &ScaledService, stored: &'a Status, new: &'a Resolved) -> Option<Change<'a>> {
     if !has_finalizer(object) {
-        return Some(Change::AddingFinalizer);
+        return Some(Change::AddingFinalizer(new));
     }
     let Some(old) = &stored.binding else { return Some(Change::Binding(new)) };
     let is_stored = *old == new.binding && stored.additional_routes == new.additional_routes;

@@ -38,7 +38,8 @@ pub(super) enum Pass {
 
 /// A `Value` is a merge patch.
 pub(super) enum Write {
-    Finalizers(Value),
+    /// Changes our finalizer or our annotation.
+    Metadata(Value),
     Status(Box<Status>),
     Event(Event),
     Service(Name, Value),

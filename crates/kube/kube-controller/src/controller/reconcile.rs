@@ -1,8 +1,8 @@
 //! One pass over one ScaledService.
 //!
 //! A pass first routes the Services that a refused spec would leave without endpoints (`unbound`). The rest depends on
-//! the [`Phase`]: it is one step of a `handover`, or else `route`, `replicas`, `fallback`, `nodes` and `report`. Each
-//! step is planned after the one before has been written or has failed, so that the replicas follow the latest order
+//! the [`Phase`]: it is one step of a `handover`, or else `record`, `route`, `replicas`, `fallback`, `nodes` and
+//! `report`. Each step is planned after the one before has been written or has failed, so that the replicas follow the latest order
 //! and the real path. A plan writes only what differs, and every write triggers the next pass.
 //!
 //! A pass resolves the spec and reads its inputs from the caches once. A plan is a pure function that returns writes.
@@ -19,7 +19,7 @@ use super::replicas::{self, Scaling};
 use super::report::{self, Steps};
 use super::route::{self, Routing};
 use super::unbound::{self, Object};
-use super::{creation, endpoints, nodes, outside, probes, profile};
+use super::{creation, endpoints, nodes, outside, probes, profile, record};
 use k8s_openapi::api::core::v1::Event;
 use kube::api::ListParams;
 use kube_api::cache::Entry;
@@ -52,7 +52,14 @@ pub(super) async fn reconcile(object: &ScaledService, context: &Context) -> kube
     };
     match Phase::of(object, scaled, resolution) {
         Phase::Changing(change) => hand_over(context, inputs, resolution, &change).await,
-        Phase::Steady(phase) => maintain(context, inputs, resolution, phase, unbound).await,
+        Phase::Steady(phase) => {
+            let recorded = match execute(context, inputs, record::plan(inputs, resolution)).await {
+                Ok(Object::Changed) => return Ok(Pass::Continues),
+                Ok(Object::Unchanged) => Ok(()),
+                Err(error) => Err(error),
+            };
+            maintain(context, inputs, resolution, phase, unbound.and(recorded)).await
+        }
     }
 }
 
@@ -74,7 +81,7 @@ pub(super) async fn sweep(object: &ScaledService, context: &Context) -> kube::Re
     Ok(if routing.path(stored_path) == stored_path { Sweep::Done } else { Sweep::NeedsPass })
 }
 
-/// Runs the steps of a steady phase. `unbound` is the result of the step before them.
+/// Runs the steps of a steady phase. `unbound` is the result of the steps before them.
 async fn maintain(
     context: &Context,
     inputs: &Inputs<'_>,
@@ -144,7 +151,7 @@ async fn route_services(context: &Context, inputs: &Inputs<'_>, phase: Steady<'_
 }
 
 async fn scale_workload(context: &Context, inputs: &Inputs<'_>, replicas: Option<i64>) -> kube::Result<Scaling> {
-    execute(context, inputs, outside::plan(&context.latest(&inputs.scaled.name), replicas)).await?;
+    execute(context, inputs, outside::plan(inputs, &context.latest(&inputs.scaled.name), replicas)).await?;
     let planner = |latest: &Latest, probe_passed| replicas::plan(inputs, latest, replicas, probe_passed);
     run_with_probe(context, inputs, planner, Scaling::AwaitsProbe).await
 }

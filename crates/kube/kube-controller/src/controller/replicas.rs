@@ -3,7 +3,7 @@
 use super::events::{EventReason, publish};
 use super::plan::{PROXY_DELAY, Plan, SLOW_POLL, Write};
 use super::wanted::{self, Wanted};
-use super::{adopted_pods, outside, overruled};
+use super::{adopted_pods, outside, overruled, record};
 use kube::runtime::events::EventType;
 use kube_checks::inputs::Inputs;
 use kube_checks::one_copy;
@@ -20,6 +20,8 @@ pub(super) enum Scaling {
     AwaitsOtherPods,
     /// The last pod stays for this long, while traffic moves to the activators.
     AwaitsGrace(Duration),
+    /// The last pod stays until the status and the record are ready for a zero.
+    AwaitsStatus,
     /// The last pod stays until a probe has reached the activators.
     AwaitsProbe,
 }
@@ -31,7 +33,7 @@ impl Scaling {
             // The watches report the other pods, so the poll only has to find a dependency whose start times out.
             Scaling::AwaitsOtherPods => Some(SLOW_POLL),
             Scaling::AwaitsGrace(left) => Some(left),
-            Scaling::AwaitsProbe => Some(SLOW_POLL),
+            Scaling::AwaitsStatus | Scaling::AwaitsProbe => Some(SLOW_POLL),
         }
     }
 }
@@ -64,6 +66,10 @@ pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, replicas: Option<i64>, 
         return plan.ends_in(Scaling::AwaitsOtherPods);
     }
 
+    if wanted == 0 && (scaled.status.keeps_replicas || record::due(inputs, current).is_some()) {
+        return plan.ends_in(Scaling::AwaitsStatus);
+    }
+
     let is_routed = scaled.route().is_some();
     if is_routed && wanted == 0 {
         let grace_left = grace_left(inputs, latest);
@@ -90,11 +96,7 @@ pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, replicas: Option<i64>, 
         plan.writes.push(publish(EventType::Warning, EventReason::ScaleUndone, &note));
     }
     // Any step of ours ends the outside change, even one in the same direction, which gets no warning.
-    plan.remember(|progress, _| {
-        if let Some(change) = &mut progress.outside_change {
-            change.is_undone = true;
-        }
-    });
+    plan.remember(|progress, _| progress.end_outside_change());
     plan.ends_in(done)
 }
 

@@ -3,8 +3,8 @@
 use super::phase::Steady;
 use super::plan::{PROXY_DELAY, Plan, Write};
 use super::slices::Destination;
+use super::stop;
 use super::{adopt, endpoints, saved_selector, slices};
-use kube_api::resource::Pause;
 use kube_api::resource::status::RequestPath;
 use kube_checks::inputs::{BoundService, Inputs};
 use kube_checks::progress::Latest;
@@ -167,7 +167,7 @@ fn has_counting_sidecar(inputs: &Inputs<'_>, pod: &PodInfo) -> bool {
 fn wants_direct_path(inputs: &Inputs<'_>, latest: &Latest) -> bool {
     let scaled = inputs.scaled;
     // KEDA, a pause or a user who scales by hand may remove the pods before the next order could end the direct path.
-    if scaled.spec.is_scaled_by_keda() || matches!(scaled.pause, Some(Pause::Current | Pause::At(0))) {
+    if stop::is_expected(inputs) || scaled.status.stopped {
         return false;
     }
     match &latest.progress.order {

@@ -36,7 +36,7 @@ pub(super) async fn take_orders(context: Arc<Context>, mut orders: mpsc::Receive
         let is_wake = wanted > 0 && previous.is_none_or(|previous| previous.wanted == 0);
         if is_wake
             && is_ours_to_scale(&context, &scaled)
-            && may_start(&context, &scaled)
+            && may_start(&context, &scaled, wanted)
             && let Ok(permit) = wakes.clone().try_acquire_owned()
         {
             let context = context.clone();
@@ -56,15 +56,20 @@ fn is_ours_to_scale(context: &Context, scaled: &Scaled) -> bool {
 }
 
 /// Whether the workload is at zero, and may be started without waiting for a reconcile pass.
-pub(super) fn may_start(context: &Context, scaled: &Scaled) -> bool {
+pub(super) fn may_start(context: &Context, scaled: &Scaled, wanted: u32) -> bool {
     let Some(binding) = &scaled.status.binding else { return false };
     // A write that has not read the replicas might lower them, which can cost a StatefulSet its claims.
-    if binding.target.kind == "StatefulSet" {
+    if binding.target.is_stateful() || scaled.awaits_migration {
         return false;
     }
-    // Only a pass knows how many pods may share a volume claim, because the order can be older than the claim.
+    // It might also undo a zero that somebody else has set.
+    if scaled.status.stopped || scaled.status.keeps_replicas {
+        return false;
+    }
+    // Only a pass knows how many pods may run, because the order can be older than a claim or a limit.
     let workload = context.caches.workload(&scaled.name, &binding.target);
-    if workload.is_some_and(|workload| workload.storage.shared_claim.is_some()) {
+    let has_claim = workload.is_some_and(|workload| workload.storage.shared_claim.is_some());
+    if has_claim || (wanted > 1 && scaled.runs_once()) {
         return false;
     }
     let pods = context.cluster.pods_of(scaled);

@@ -1,12 +1,13 @@
 //! A ScaledService's next status. No I/O.
 
 use super::conditions::{self, Observed, State};
+use super::stop::{self, Stop};
 use super::wanted::{self, Wanted};
 use super::{adopted_pods, fallback, saved_selector, template};
 use kube_api::inject::resources;
 use kube_api::resource::condition::{Condition, ConditionType};
 use kube_api::resource::status::{Decision, DozeStatus, RequestPath, Status};
-use kube_checks::{members, one_copy};
+use kube_checks::{members, one_copy, sleep};
 use kube_watch::doze::{CPU, Dozing, MEMORY};
 use std::collections::BTreeMap;
 
@@ -55,6 +56,7 @@ fn with_workload(observed: Observed<'_>, status: Status) -> Status {
             restricted_addresses.extend(service.info.spec.cluster_ips.clone().unwrap_or_default());
         }
     }
+    let awake_replicas = replicas.unwrap_or(inputs.pods.live().count() as i64);
     Status {
         service_selector: inputs.narrow_selector().cloned(),
         template_labels: saved_selector::template_labels(inputs),
@@ -65,14 +67,26 @@ fn with_workload(observed: Observed<'_>, status: Status) -> Status {
         sidecar_blocked: inputs.network.access.blocked_sidecar.is_some(),
         sidecar_proven: fallback::proven(inputs),
         members: replicas.map_or(status.members, |current| members::count(inputs, latest, current)),
-        fixed_members: members::are_fixed(inputs),
-        single_replica: one_copy::is_single(inputs),
-        shared_claim: one_copy::claim(inputs).map(str::to_owned),
+        shared_claim: one_copy::limiting_claim(inputs).map(str::to_owned),
+        keeps_replicas: keeps_replicas(observed),
+        stopped: replicas.is_some_and(|current| stop::of(inputs, latest, current) == Some(Stop::Certain)),
+        awake_for: sleep::awake_for(inputs, awake_replicas).map(str::to_owned),
         doze: inputs.pods.all.iter().find_map(|pod| pod.dozing()).map(doze),
         kept_awake: wanted::is_kept_awake(inputs, latest, replicas),
         last_pod: inputs.network.access.last_pod.clone(),
         restricted_addresses,
         ..status
+    }
+}
+
+fn keeps_replicas(Observed { inputs, latest, replicas, symptoms }: Observed<'_>) -> bool {
+    match replicas {
+        None => false,
+        Some(0) => stop::of(inputs, latest, 0) == Some(Stop::Possible),
+        Some(_) => {
+            let is_wanted = wanted::replicas(inputs, latest, replicas).is_none_or(|wanted| wanted.replicas > 0);
+            is_wanted && !inputs.scaled.spec.is_scaled_by_keda() && !fallback::is_restart_due(inputs, latest, symptoms)
+        }
     }
 }
 

@@ -6,7 +6,7 @@
 //!
 //! Apart from that, a spec that has never been valid changes neither its workload nor its Services.
 
-use super::finalizer::{has_finalizer, set_finalizer};
+use super::finalizer::{has_finalizer, set_finalizer_and_record};
 use super::plan::{Plan, Write};
 use super::{adopt, endpoints, slices};
 use kube_api::resource::Labels;
@@ -67,7 +67,7 @@ pub(super) fn plan(inputs: &Inputs<'_>, resolution: &Resolution) -> Plan<Object>
     }
     if stored.is_some() && !is_leaving(inputs, resolution) && !has_finalizer(object) {
         // The finalizer precedes the first slice, so that a deletion hands the Services back.
-        plan.writes.insert(0, set_finalizer(object, true));
+        plan.writes.insert(0, set_finalizer_and_record(object, true, &inputs.scaled.record));
         return plan.ends_in(Object::Changed);
     }
     plan.ends_in(Object::Unchanged)

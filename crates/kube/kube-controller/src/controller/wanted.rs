@@ -1,15 +1,15 @@
 //! Decides how many replicas a workload should have. No I/O.
 //!
-//! 1. A pause or an HPA sets the number. Without those, the autoscaler's order does, adjusted for dozing and raised to
+//! 1. A stop, a pause or an HPA sets the number. Without those, the autoscaler's order does, adjusted for dozing and raised to
 //!    the minimum that the service needs.
 //! 2. Safeguards for data and for other controllers then have the last word.
 
-use super::{adopted_pods, outside, overruled, template};
+use super::{adopted_pods, outside, overruled, stop, template};
 use kube_api::resource::Pause;
 use kube_checks::inputs::Inputs;
 use kube_checks::progress::Latest;
 use kube_checks::selection::Selection;
-use kube_checks::{members, one_copy, ports, stateful};
+use kube_checks::{members, one_copy, ports, sleep};
 use model::service::Order;
 
 #[derive(Clone, Copy)]
@@ -29,26 +29,37 @@ impl Wanted {
 /// replicas.
 pub(super) fn replicas(inputs: &Inputs<'_>, latest: &Latest, current: Option<i64>) -> Option<Wanted> {
     let rules = Rules { inputs, latest, current: current? };
+    if stop::of(inputs, latest, rules.current).is_some() {
+        return Some(Wanted::new(0, "stopped"));
+    }
     if let Some(fixed) = rules.set_by_pause_or_hpa() {
         return Some(rules.with_safeguards(fixed));
     }
     let order = latest.progress.order.as_ref()?;
-    let ordered = with_doze(inputs, order, rules.current);
-    let raised = rules.with_minimums(ordered, order.for_needs.into());
+    let mut ordered = with_doze(inputs, order, rules.current);
+    // The migration decides by the replicas that it finds.
+    if inputs.scaled.awaits_migration && rules.current > 0 {
+        return Some(Wanted::new(rules.current, "upgrade"));
+    }
+    // The order can be older than the limit.
+    if inputs.scaled.runs_once() || inputs.scaled.awaits_migration {
+        ordered.replicas = ordered.replicas.min(1);
+    }
+    let raised = rules.with_least(ordered, order.for_needs.into());
     Some(rules.with_safeguards(raised))
 }
 
 /// Whether the workload would have a pod even without any load, so that its dependencies must run too.
 pub(super) fn is_kept_awake(inputs: &Inputs<'_>, latest: &Latest, current: Option<i64>) -> bool {
     let Some(current) = current else { return false };
-    if inputs.scaled.spec.needs.is_empty() {
+    if inputs.scaled.spec.needs.is_empty() || stop::of(inputs, latest, current).is_some() {
         return false;
     }
     if inputs.scaled.spec.is_scaled_by_keda() {
         return current > 0;
     }
     let rules = Rules { inputs, latest, current };
-    let when_idle = rules.set_by_pause_or_hpa().unwrap_or_else(|| rules.with_minimums(Wanted::new(0, "idle"), 0));
+    let when_idle = rules.set_by_pause_or_hpa().unwrap_or_else(|| rules.with_least(Wanted::new(0, "idle"), 0));
     rules.with_safeguards(when_idle).replicas > 0
 }
 
@@ -86,7 +97,7 @@ impl Rules<'_> {
     /// Returns the replicas that a pause or an HPA sets, or `None` if they are ours to choose.
     fn set_by_pause_or_hpa(&self) -> Option<Wanted> {
         let Rules { inputs, latest, current } = *self;
-        if inputs.workload.has_hpa && current > 0 {
+        if inputs.workload.has_hpa() && current > 0 {
             return Some(Wanted::new(current, "hpa"));
         }
         match inputs.scaled.pause {
@@ -96,9 +107,16 @@ impl Rules<'_> {
                 Some(Wanted::new(asked_for.unwrap_or(current), "paused"))
             }
             // An HPA never scales from zero.
-            None if inputs.workload.has_hpa => Some(Wanted::new(1, "hpa")),
+            None if inputs.workload.has_hpa() => Some(Wanted::new(1, "hpa")),
             None => None,
         }
+    }
+
+    /// Like [`Rules::with_minimums`], and then keeps the pods whose end would do harm.
+    fn with_least(&self, order: Wanted, for_dependants: i64) -> Wanted {
+        let wanted = self.with_minimums(order, for_dependants);
+        let harmless = sleep::least_replicas(self.inputs, self.current);
+        if wanted.replicas < harmless { Wanted::new(harmless, "stays awake") } else { wanted }
     }
 
     /// Raises an order to the pods that the service needs whatever its load. The first rule that applies wins.
@@ -150,7 +168,7 @@ impl Rules<'_> {
         let Rules { inputs, latest, current } = *self;
         wanted = self.with_members(wanted);
         wanted.replicas = one_copy::limit(inputs, wanted.replicas, current);
-        if wanted.replicas < current && stateful::risks_claims(inputs) {
+        if wanted.replicas < current && sleep::risks_claims(inputs) {
             return Wanted::new(current, "claims");
         }
         match outside::hold(inputs, latest, wanted.replicas) {

@@ -9,11 +9,13 @@ use kube::ResourceExt;
 use kube_api::cache::{Entry, Key};
 use kube_api::name::Name;
 use kube_api::names::{AWAKE_UNTIL_ANNOTATION, GUARDS_ANNOTATION, PROFILE_ANNOTATION};
-use kube_api::resource::condition::{Condition, Failure, Reason};
-use kube_api::resource::spec::{ScaledService, ServiceRef, Spec, TargetRef};
-use kube_api::resource::status::{Route, Status};
+use kube_api::resource::condition::{Condition, ConditionType, Failure, Reason};
+use kube_api::resource::record::{Meant, Record};
+use kube_api::resource::spec::{SHARED_CLAIM, ScaledService, ServiceRef, Spec, TargetRef};
+use kube_api::resource::status::{CURRENT_DEFAULTS, Route, Status};
 use kube_api::resource::{Invalid, Labels, Pause, Settings};
 use model::profile::Profile;
+use model::service::ServiceSpec;
 use std::sync::Arc;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -23,7 +25,10 @@ pub struct Scaled {
     pub deleting: bool,
     /// By which others select it in their needs.
     pub(crate) labels: Labels,
+    /// As its owner means it: see [`Meant`].
     pub spec: Spec,
+    pub record: Record,
+    pub awaits_migration: bool,
     /// `spec.service`, and then `spec.additionalPorts`.
     pub wanted_ports: Vec<ServiceRef>,
     pub settings: Settings,
@@ -34,6 +39,8 @@ pub struct Scaled {
     pub status: Status,
     /// The `Active` condition, if it names a failure that the pods themselves do not show.
     pub(crate) failure: Option<Condition>,
+    /// Why it stays awake, and how to let it sleep.
+    pub(crate) why_awake: Option<String>,
     /// It may doze, and its workload has replicas. A pod that is missing is then about to be replaced.
     pub(crate) keeps_a_pod: bool,
     pub profile: Profile,
@@ -54,9 +61,15 @@ impl Entry for Scaled {
         let ignored_annotations = Spec::ignored_annotations(object.annotations());
         let pause = object.spec.pause(object.annotations());
         let awake_until = awake_until(object.annotations());
+        let Meant { spec, record, awaits_migration } = Meant::of(&object);
         let mut status = object.status.unwrap_or_default().for_object(object.metadata.uid.clone());
         status.app_address = Some(status.default_app_address());
-        let mut settings = Settings::new(&object.spec, &status);
+        if !awaits_migration && status.defaults.replace(CURRENT_DEFAULTS) < Some(CURRENT_DEFAULTS) {
+            // The migration has found further members.
+            status.members = status.members.map(|members| members.max(record.replicas_of(&spec.scale_target_ref)));
+        }
+        let compatible = status.awake_for.as_ref().and(status.condition(&ConditionType::Compatible));
+        let mut settings = Settings::new(&spec, &status);
         settings.invalid.extend(pause.clone().err());
         settings.invalid.extend(awake_until.clone().err());
         if status.client_affinity {
@@ -74,6 +87,7 @@ impl Entry for Scaled {
         let pods = status.binding.as_ref().map(|binding| PodFilter::new(&name, &binding.target, &binding.selector));
         let mut scaled = Scaled {
             profile: profile.unwrap_or_default(),
+            why_awake: compatible.map(|condition| condition.message.clone()),
             has_guards,
             ignored_annotations,
             keeps_a_pod: wants_pods && !settings.revision.doze.is_zero(),
@@ -87,7 +101,9 @@ impl Entry for Scaled {
             awake_until: awake_until.unwrap_or_default(),
             settings,
             wanted_ports: main.cloned().chain(further).collect(),
-            spec: object.spec,
+            spec,
+            record,
+            awaits_migration,
             pods,
             failure: status.conditions.into_iter().find(is_failure),
             status: Status {
@@ -103,33 +119,7 @@ impl Entry for Scaled {
             // Only the activators see the requests of all ports.
             scaled.settings.revision.scale.target_burst_capacity = -1.0;
         }
-        let members = scaled.status.members.map(|members| scaled.spec.scaling.allows_of(members));
-        let members = members.and_then(|members| i32::try_from(members).ok());
-        if let Some(members @ 2..) = members {
-            let revision = &mut scaled.settings.revision;
-            revision.scale.activation_scale = members;
-            // The members go all at once. Any lower rate would keep them for ever.
-            revision.scale.max_scale_down_rate = f64::from(i32::MAX);
-            if revision.bounds.max_scale > 0 {
-                revision.bounds.max_scale = revision.bounds.max_scale.max(members);
-            }
-        }
-        let load_adds_no_pods = scaled.status.fixed_members && !scaled.spec.scaling.sets_scale();
-        if load_adds_no_pods && let Some(members) = members {
-            let bounds = &mut scaled.settings.revision.bounds;
-            bounds.max_scale = members.max(bounds.min_scale);
-        }
-        if let Some(Pause::At(replicas @ 1..)) = scaled.pause {
-            let bounds = &mut scaled.settings.revision.bounds;
-            bounds.min_scale = replicas as _;
-            bounds.max_scale = replicas as _;
-        }
-        if scaled.status.shared_claim.is_some() {
-            let revision = &mut scaled.settings.revision;
-            revision.scale.activation_scale = 1;
-            revision.bounds.min_scale = revision.bounds.min_scale.min(1);
-            revision.bounds.max_scale = 1;
-        }
+        scaled.bound_pods();
         scaled
     }
 
@@ -153,6 +143,70 @@ fn awake_until(annotations: &Labels) -> Result<Option<Timestamp>, Invalid> {
 }
 
 impl Scaled {
+    /// Gives the autoscaler the bounds that follow from the workload and from a pause.
+    fn bound_pods(&mut self) {
+        let members = self.status.members.map(|members| self.spec.scaling.allows_of(members));
+        let members = members.and_then(|members| i32::try_from(members).ok());
+        let has_fixed_members = self.has_fixed_members();
+        let has_one_pod =
+            self.status.binding.as_ref().is_some_and(|binding| {
+                !binding.target.is_stateful() && self.spec.has_one_pod(binding.original_replicas)
+            });
+        let ServiceSpec { scale, bounds, .. } = &mut self.settings.revision;
+        if let Some(members @ 2..) = members {
+            scale.activation_scale = members;
+            // The members go all at once. Any lower rate would keep them for ever.
+            scale.max_scale_down_rate = f64::from(i32::MAX);
+            if bounds.max_scale > 0 {
+                bounds.max_scale = bounds.max_scale.max(members);
+            }
+        }
+        if has_fixed_members && let Some(members) = members {
+            bounds.max_scale = members.max(bounds.min_scale);
+        }
+        if has_one_pod {
+            bounds.max_scale = 1;
+        }
+        if let Some(Pause::At(replicas @ 1..)) = self.pause {
+            bounds.min_scale = replicas as _;
+            bounds.max_scale = replicas as _;
+        }
+        if self.status.shared_claim.is_some() {
+            scale.activation_scale = 1;
+            bounds.min_scale = bounds.min_scale.min(1);
+            bounds.max_scale = 1;
+        }
+    }
+
+    /// Whether it is a StatefulSet to which load adds no pods.
+    pub fn has_fixed_members(&self) -> bool {
+        let is_stateful = self.status.binding.as_ref().is_some_and(|binding| binding.target.is_stateful());
+        is_stateful && !self.spec.scaling.sets_scale() && !self.spec.is_scaled_by_keda()
+    }
+
+    /// Such a workload's manifest is likely to say `replicas: 0`.
+    pub fn was_adopted_at_zero(&self) -> bool {
+        self.status.binding.as_ref().is_some_and(|binding| binding.original_replicas == 0)
+    }
+
+    /// The line that lets load add pods, if none is added only because the owner has not asked for that.
+    pub fn how_to_add_pods(&self) -> Option<String> {
+        let binding = self.status.binding.as_ref()?;
+        let pods = self.status.members.unwrap_or(binding.original_replicas).max(self.spec.scaling.min_scale.into());
+        let state = match pods {
+            2.. if self.has_fixed_members() => format!("its {pods} members run all or none"),
+            _ if self.spec.scaling.max_scale.is_none() && self.spec.has_one_pod(pods) => "it gets one pod".to_owned(),
+            _ => return None,
+        };
+        // Never 10, which may count as unwritten.
+        let maximum = (pods.max(1) + 4) | 1;
+        let claim = self.status.shared_claim.as_ref().map(|claim| {
+            format!(", and {} if they can share the claim {claim}", self.spec.acknowledging(SHARED_CLAIM))
+        });
+        let claim = claim.unwrap_or_default();
+        Some(format!("{state}; to let load add pods, set `scaling: {{maxScale: {maximum}}}`{claim}"))
+    }
+
     /// Why none of these pods is ready, or `None` while one may still become so.
     pub fn stall(&self, pods: &[Arc<PodInfo>], now: Timestamp) -> Option<Stall> {
         let is_sidecar_proven = self.status.sidecar_proven.is_some();
@@ -208,14 +262,15 @@ impl Scaled {
         self.settings.revision.container_concurrency > 0 && self.other_ports().next().is_some()
     }
 
-    /// Whether a new pod must not start beside one that is stopping.
+    /// Whether it gets only one pod. A new one must then not start beside one that is stopping.
     pub fn runs_once(&self) -> bool {
-        self.status.shared_claim.is_some() || self.spec.has_one_pod()
+        self.settings.revision.bounds.max_scale == 1 && !self.spec.is_scaled_by_keda()
     }
 
     /// Whether requests are refused because no pod will be started.
     pub fn is_paused_at_zero(&self, pods: &[Arc<PodInfo>]) -> bool {
         match self.pause {
+            _ if self.status.stopped => pods.iter().all(|pod| pod.terminating),
             Some(Pause::At(replicas)) if !self.spec.is_scaled_by_keda() => replicas == 0,
             Some(_) => pods.iter().all(|pod| pod.terminating),
             None => false,

@@ -27,7 +27,7 @@ fn a_pause_holds_the_replicas_and_rejects_requests_at_zero() {
 fn a_release_that_sets_zero_and_then_pauses_stops_the_pods() {
     let ns = Namespace::new("stop");
     let app = ns.deploy_two_pods();
-    let warning = ns.kubectl("patch deployment web -p '{\"spec\": {\"replicas\": 0}}' 2>&1");
+    let warning = try_sh(&format!("kubectl -n {} apply -f - 2>&1", ns.0), app.workload.to_string().as_bytes()).unwrap();
     assert_contains(&warning, "pausedReplicas");
     ns.apply(&app.scaled(json!({"paused": true})).scaled.to_string());
     ns.until_pods("web", 0);

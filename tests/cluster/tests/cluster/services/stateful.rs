@@ -16,7 +16,7 @@ fn a_database_keeps_its_claims_its_members_and_a_refused_app_on_own_node() {
     ns.apply(&database.scaled.to_string());
     ns.deploy(&App::new("api").scaled(needs.clone()));
     assert_contains(&ns.until_reason("db", "Compatible", "DeletesClaims"), "never scaled down");
-    until("the autoscaler wants no pod", || ns.why("db").contains(": 0 pods"));
+    until("the autoscaler to know", || ns.why("db").contains("needed by its volume claims"));
     ns.patch("scaledservices/db", json!({"spec": {"pausedReplicas": 0}}));
     ns.until_reason("db", "Paused", "DeletesClaims");
     ns.patch("scaledservices/db", json!({"spec": {"pausedReplicas": null}}));
@@ -33,42 +33,11 @@ fn a_database_keeps_its_claims_its_members_and_a_refused_app_on_own_node() {
     assert_eq!(ns.claims(), claims);
 }
 
-/// A real etcd of three members, as a chart would install it, and its headless Service.
-fn etcd(ns: &Namespace) -> (App, Value) {
-    let url = |name: &str| format!("http://{name}.peers.{}.svc.cluster.local:2380", ns.0);
-    let members = ["web-0", "web-1", "web-2"].map(|name| format!("{name}={}", url(name)));
-    let command = [
-        "etcd --name $(POD) --data-dir /data/etcd".to_owned(),
-        "--listen-client-urls http://0.0.0.0:8080 --advertise-client-urls http://web:80".to_owned(),
-        format!("--listen-peer-urls http://0.0.0.0:2380 --initial-advertise-peer-urls {}", url("$(POD)")),
-        format!("--initial-cluster {}", members.join(",")),
-    ];
-    let container = json!({
-        "command": Vec::from_iter(command.iter().flat_map(|flags| flags.split(' '))),
-        "env": [{"name": "POD", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}}],
-        "readinessProbe": {"httpGet": {"path": "/health", "port": "http"}, "periodSeconds": 1},
-        "volumeMounts": [{"name": "data", "mountPath": "/data"}],
-    });
-    let claims = App::database(ns, 3).workload["spec"]["volumeClaimTemplates"].take();
-    let spec = json!({"replicas": 3, "serviceName": "peers", "podManagementPolicy": "Parallel", "volumeClaimTemplates": claims});
-    let app = App::new("web").stateful().container(container).workload(spec);
-    let ports = json!([{"name": "peer", "port": 2380}]);
-    let peers =
-        json!({"clusterIP": "None", "publishNotReadyAddresses": true, "selector": {"app": "web"}, "ports": ports});
-    (
-        app.scaled(json!({"containerConcurrency": 2, "scaling": {"maxScale": null}})),
-        object("v1", "Service", "peers", peers),
-    )
-}
-
 #[test]
 #[ignore = "slow: runs with --slow, or by name"]
 fn a_store_of_three_members_sleeps_wakes_and_takes_a_burst_with_all_its_records_on_own_node() {
     let ns = Namespace::new("store");
-    ns.add_volumes(3);
-    let (store, peers) = etcd(&ns);
-    ns.apply(&peers.to_string());
-    ns.deploy(&store);
+    ns.deploy_etcd();
     // Keys and values are in Base64, which any four letters or digits are.
     let call = |method: &str, body: Value| ns.curl(&format!("web/v3/kv/{method} -d '{body}'"));
     let all = json!({"key": "k000", "range_end": "k999"});
@@ -109,4 +78,42 @@ fn a_manifest_changes_the_members_unless_it_only_drops_their_number_on_own_node(
         until("the new members", || ns.status("web")["members"] == members);
         ns.until_pods("web", members);
     }
+}
+
+/// Three members that start side by side, and need no volumes.
+fn three_members() -> App {
+    let app = App::new("web").stateful().workload(json!({"replicas": 3, "podManagementPolicy": "Parallel"}));
+    app.scaled(json!({"scaling": {"maxScale": null}}))
+}
+
+#[test]
+fn a_store_that_is_restored_from_its_sleep_without_a_status_wakes_with_all_members() {
+    let original = Namespace::new("backup");
+    // Server-side apply leaves no copy of the manifest.
+    original.apply_server_side(&three_members().yaml());
+    original.until_routed("web");
+    until("the sleep", || original.get("statefulsets/web")["spec"]["replicas"] == 0);
+    let copy = Namespace::new("restored");
+    original.restore_without_status(&copy, &["scaledservices", "statefulsets", "services"]);
+    copy.until_routed("web");
+    assert_eq!(copy.pods("web").len(), 0);
+    copy.curl("web");
+    copy.until_pods("web", 3);
+}
+
+#[test]
+fn a_partition_holds_its_rollout_back_even_if_it_is_applied_during_a_sleep() {
+    let ns = Namespace::new("partition");
+    ns.deploy(&three_members());
+    until("the sleep", || ns.get("statefulsets/web")["spec"]["replicas"] == 0);
+    ns.until_pods("web", 0);
+    let template = json!({"metadata": {"labels": {"version": "2"}}});
+    let release = json!({"updateStrategy": {"rollingUpdate": {"partition": 2}}, "template": template});
+    ns.patch("statefulsets/web", json!({"spec": release}));
+    let is_upgraded = |pod: &Value| pod["metadata"]["labels"]["version"] == "2";
+    assert_eq!(Vec::from_iter(ns.until_pods("web", 3).iter().map(is_upgraded)), [false, false, true]);
+    ns.until_reason("web", "Compatible", "HeldRollout");
+    until("the autoscaler to know", || ns.why("web").contains("needed by its held rollout"));
+    ns.patch("statefulsets/web", json!({"spec": {"updateStrategy": {"rollingUpdate": {"partition": 0}}}}));
+    ns.until_pods("web", 0);
 }

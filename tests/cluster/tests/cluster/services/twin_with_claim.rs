@@ -62,9 +62,6 @@ impl Twins<'_> {
             }
             Event::ScaledServiceIsReplaced => {
                 self.ours.kubectl("delete scaledservice web --timeout 150s");
-                // A pod from before the adoption would never sleep.
-                self.ours.kubectl("scale deployment web --replicas 0");
-                until("no live pod", || !self.ours.pods("web").iter().any(is_ready));
                 self.ours.apply(&self.app.scaled.to_string());
                 self.ours.until_routed("web");
             }

@@ -40,6 +40,33 @@ impl Namespace {
         }
     }
 
+    /// Deploys a real etcd of three members as `web`, as a chart would install it.
+    pub(crate) fn deploy_etcd(&self) {
+        let url = |name: &str| format!("http://{name}.peers.{}.svc.cluster.local:2380", self.0);
+        let members = ["web-0", "web-1", "web-2"].map(|name| format!("{name}={}", url(name)));
+        let command = [
+            "etcd --name $(POD) --data-dir /data/etcd".to_owned(),
+            "--listen-client-urls http://0.0.0.0:8080 --advertise-client-urls http://web:80".to_owned(),
+            format!("--listen-peer-urls http://0.0.0.0:2380 --initial-advertise-peer-urls {}", url("$(POD)")),
+            format!("--initial-cluster {}", members.join(",")),
+        ];
+        let container = json!({
+            "command": Vec::from_iter(command.iter().flat_map(|flags| flags.split(' '))),
+            "env": [{"name": "POD", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}}],
+            "readinessProbe": {"httpGet": {"path": "/health", "port": "http"}, "periodSeconds": 1},
+            "volumeMounts": [{"name": "data", "mountPath": "/data"}],
+        });
+        let claims = App::database(self, 3).workload["spec"]["volumeClaimTemplates"].take();
+        let spec = json!({"replicas": 3, "serviceName": "peers", "podManagementPolicy": "Parallel", "volumeClaimTemplates": claims});
+        let app = App::new("web").stateful().container(container).workload(spec);
+        let ports = json!([{"name": "peer", "port": 2380}]);
+        let peers =
+            json!({"clusterIP": "None", "publishNotReadyAddresses": true, "selector": {"app": "web"}, "ports": ports});
+        self.add_volumes(3);
+        self.apply(&object("v1", "Service", "peers", peers).to_string());
+        self.deploy(&app.scaled(json!({"containerConcurrency": 2, "scaling": {"maxScale": null}})));
+    }
+
     /// Creates the claim `data`, and a volume for it.
     pub(crate) fn add_claim(&self) {
         self.add_volumes(1);
@@ -59,9 +86,16 @@ impl Namespace {
         self.patch("statefulsets/db", json!({"spec": policy}));
     }
 
-    /// Copies all objects of these kinds into `copy`, as a tool would that knows no label for exclusions.
-    /// A ScaledService gets its status too.
+    /// Like [`Namespace::restore_without_status`], but a ScaledService gets its status too.
     pub(crate) fn restore_into(&self, copy: &Namespace, kinds: &[&str]) {
+        self.restore_without_status(copy, kinds);
+        for object in list(&self.0, "scaledservices", "").iter().filter(|_| kinds.contains(&"scaledservices")) {
+            copy.patch(&format!("scaledservices/{}/status", name(object)), json!({"status": object["status"]}));
+        }
+    }
+
+    /// Copies all objects of these kinds into `copy`, as a tool would that knows no label for exclusions.
+    pub(crate) fn restore_without_status(&self, copy: &Namespace, kinds: &[&str]) {
         for (kind, mut object) in
             kinds.iter().flat_map(|kind| list(&self.0, kind, "").into_iter().map(move |it| (kind, it)))
         {
@@ -74,9 +108,6 @@ impl Namespace {
             // Kubernetes may have created the Endpoints object for the Service already.
             let created = copy.create(kind, &object);
             assert!(created.is_ok() || *kind == "endpoints", "{created:?}");
-            if *kind == "scaledservices" {
-                copy.patch(&format!("{kind}/{}/status", name(&object)), json!({"status": object["status"]}));
-            }
         }
     }
 

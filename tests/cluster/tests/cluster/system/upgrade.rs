@@ -2,7 +2,7 @@
 
 use crate::support::*;
 
-fn install_release() {
+pub(super) fn install_release() {
     let release = std::env::var("ZEROSCALE_TEST_RELEASE").expect("this test needs --upgrade-from");
     until_settled();
     until_quiet();
@@ -131,7 +131,6 @@ fn an_upgrade_from_release_and_its_rollback_lose_nothing_and_keep_what_was_store
     assert_none_lost("upgrade from the release, direct path", &direct_report);
     assert_eq!([&proxied, &direct].map(pod_names), pods, "the upgrade replaced an app's pods");
     assert_eq!([&proxied, &direct].map(forwarded_for), headers, "with the release's sidecars");
-    proxied.until_reason("web", "Compatible", "ForwardedForAppended");
 
     sleeping.until_pods("web", 0);
     assert_eq!(sleeping.curl("web")["via"], "activator");

@@ -191,14 +191,12 @@ fn remedies_for_policies_data_and_probes_are_accepted() {
     let ns = namespace("data");
     let new = Case::new;
     let with_volume = |volume: Value| {
-        let pod = json!({"volumes": [merged(json!({"name": "tmp"}), volume)]});
-        new().app(|app| app.workload(json!({"template": {"spec": pod}})))
+        let pod = json!({"volumes": [merged(json!({"name": "data"}), volume)]});
+        new().app(|app| app.with_ledger(0).workload(json!({"template": {"spec": pod}})))
     };
-    let with_claim = || with_volume(json!({"persistentVolumeClaim": {"claimName": "data"}}));
-    let acknowledge: Follow = |case, message| {
-        assert_contains(message, "add shared-claim to spec.acknowledge");
-        paste(case, &["acknowledge: [shared-claim]"])
-    };
+    let claim = json!({"persistentVolumeClaim": {"claimName": "data"}});
+    let with_claim = || paste(with_volume(claim.clone()), &["scaling: {maxScale: 3}"]);
+    let ordered = |app: App| app.stateful().workload(json!({"replicas": 3})).container(json!({"readinessProbe": {}}));
     let deleting =
         json!({"volumeClaimTemplates": [{}], "persistentVolumeClaimRetentionPolicy": {"whenScaled": "Delete"}});
     let budget = json!({"selector": {"matchLabels": {"app": "web"}}, "minAvailable": 1});
@@ -210,13 +208,15 @@ fn remedies_for_policies_data_and_probes_are_accepted() {
         ("to allow a sidecar", new().with_rule(json!({"ports": [{"port": 8080}]})), ADD_RULE),
         ("PolicyBlocksActivators", new().with_rule(json!({"from": [{"podSelector": {}}]})), ADD_RULE),
         ("times out before that", new().app(|app| app.container(slow)), PASTE_ALL),
-        ("SharedClaim", with_claim(), acknowledge),
+        ("SharedClaim", with_claim(), PASTE_ALL),
         ("set scaling.maxScale to 1", with_claim(), |case, _| paste(case, &["scaling: {maxScale: 1}"])),
-        ("TargetRunsOnce", paste(with_claim(), &["scaling: {minScale: 2}"]), acknowledge),
-        ("set scaling.minScale", with_volume(json!({"ephemeral": {}})), |case, _| {
-            paste(case, &["scaling: {minScale: 1}"])
-        }),
-        ("set the policy to Retain", new().app(|app| app.stateful().workload(deleting)), |case, _| {
+        ("TargetRunsOnce", paste(with_claim(), &["scaling: {minScale: 2}"]), PASTE_ALL),
+        ("EphemeralData", with_volume(json!({"ephemeral": {}})), PASTE_ALL),
+        ("EphemeralData", with_volume(json!({"emptyDir": {}})), PASTE_ALL),
+        ("HostPath", with_volume(json!({"hostPath": {"path": "/srv"}})), PASTE_ALL),
+        ("HeldRollout", new().app(|app| app.workload(json!({"paused": true}))), PASTE_ALL),
+        ("OrderedMembers", new().app(ordered), PASTE_ALL),
+        ("whenScaled to Retain", new().app(|app| app.stateful().workload(deleting)), |case, _| {
             case.app(|app| app.workload(json!({"persistentVolumeClaimRetentionPolicy": {"whenScaled": "Retain"}})))
         }),
         (

@@ -7,10 +7,10 @@ use serde_json::Value;
 const HEADINGS: [&str; 3] = ["Field", "Default", "Meaning"];
 
 /// The fields of the status that only Zeroscale reads.
-const RECORDS: [&str; 16] = [
+const RECORDS: [&str; 15] = [
     "additionalRoutes",
     "clientAffinity",
-    "fixedMembers",
+    "keepsReplicas",
     "keptAwake",
     "lastPod",
     "needs",
@@ -19,7 +19,6 @@ const RECORDS: [&str; 16] = [
     "sidecarBlocked",
     "sidecarFallback",
     "sidecarProven",
-    "singleReplica",
     "template",
     "templateLabels",
     "uid",

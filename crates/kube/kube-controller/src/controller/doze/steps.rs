@@ -246,8 +246,8 @@ impl Steps<'_> {
             "only a ReplicaSet can replace a pod that wakes on a full node"
         } else if self.context.caches.workload(&scaled.name, target).is_some_and(|workload| !workload.may_surge) {
             "the Deployment's strategy allows no second pod to replace one that wakes on a full node"
-        } else if scaled.status.shared_claim.is_some() {
-            "the volume claim allows no second pod to replace one that wakes on a full node"
+        } else if scaled.runs_once() {
+            "the app runs once, so no second pod may replace one that wakes on a full node"
         } else if self.pod.has_own_deletion_cost() {
             "the pod has a deletion cost of its own"
         } else {

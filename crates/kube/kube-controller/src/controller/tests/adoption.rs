@@ -18,6 +18,7 @@ fn hpa() -> Option<Value> {
 async fn a_pod_from_before_goes_only_when_another_can_take_its_clients() {
     for replicas in 1..=4 {
         let mut simulation = adopted(deployment(replicas));
+        simulation.patch("web", &json!({"spec": {"scaling": {"maxScale": 5}}}));
         let mut old = simulation.serving();
         for _ in 0..60 {
             let before = old.len();
@@ -49,15 +50,15 @@ async fn the_load_that_a_replaced_pod_had_keeps_its_successors() {
 }
 
 #[tokio::test]
-async fn where_no_second_pod_may_run_the_old_one_stays_until_its_owner_replaces_it() {
-    let mut recreated = deployment(1);
+async fn where_no_spare_may_run_several_old_pods_stay_until_their_owner_replaces_them() {
+    let mut recreated = deployment(2);
     recreated["spec"]["strategy"]["type"] = "Recreate".into();
     let mut simulation = adopted(recreated);
     let old = simulation.serving();
     (0..30).for_each(|_| simulation.tick());
     assert_eq!(Vec::from_iter(simulation.pods.keys().cloned()), old);
     assert!(simulation.condition("Compatible").contains("`kubectl rollout restart deployment/web`"));
-    simulation.delete_pod(&old[0]);
+    old.iter().for_each(|pod| simulation.delete_pod(pod));
     (0..10).for_each(|_| simulation.tick());
     assert!(simulation.pods.is_empty() && simulation.condition("Compatible").contains("NoWarnings"));
 }
@@ -101,10 +102,30 @@ async fn a_paused_object_becomes_ready_beside_an_hpa() {
 }
 
 #[tokio::test]
+async fn a_workload_that_moves_from_an_hpa_or_keda_keeps_its_maximum() {
+    for (written, most) in [(None, 2), (Some(7), 7)] {
+        let mut simulation = adopted(deployment(1));
+        simulation.add(|context| &context.caches.hpas, hpa());
+        simulation.patch("web", &json!({"spec": {"paused": true, "scaling": {"maxScale": written}}}));
+        simulation.settle();
+        simulation.add(|context| &context.caches.hpas, None);
+        simulation.patch("web", &json!({"spec": {"paused": null}}));
+        simulation.settle();
+        let scaled = entry::<Scaled>("web", simulation.objects["web"].clone());
+        assert_eq!(scaled.settings.revision.bounds.max_scale, most);
+    }
+}
+
+#[tokio::test]
 async fn a_budget_is_named_if_the_lowest_scale_would_exhaust_it() {
-    for (app, min_scale, is_named) in [("web", 0, true), ("web", 2, false), ("other", 0, false)] {
+    for (app, scaling, is_named) in [
+        ("web", json!({}), true),
+        ("web", json!({"minScale": 2}), false),
+        ("web", json!({"activationScale": 2}), false),
+        ("other", json!({}), false),
+    ] {
         let mut simulation = adopted(deployment(0));
-        simulation.patch("web", &json!({"spec": {"scaling": {"minScale": min_scale}}}));
+        simulation.patch("web", &json!({"spec": {"scaling": scaling}}));
         let budget = json!({"spec": {"minAvailable": 1, "selector": {"matchLabels": {"app": app}}}});
         simulation.add(|context| &context.caches.budgets, Some(budget));
         simulation.settle();

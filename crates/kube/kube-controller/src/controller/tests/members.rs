@@ -6,23 +6,15 @@ use kube_api::names::LAST_APPLIED_ANNOTATION;
 
 impl Model {
     /// The replicas after each of these orders.
-    fn under_orders<const N: usize>(mut self, orders: [u32; N]) -> [i64; N] {
+    pub(super) fn under_orders<const N: usize>(mut self, orders: [u32; N]) -> [i64; N] {
         orders.map(|wanted| {
-            self = self.clone().order(wanted, Activator).run(90);
+            self = self.clone().order(wanted, Activator).run(25);
             self.replicas
         })
     }
 
     fn scaling(self, scaling: Value) -> Model {
         self.spec(json!({"scaling": scaling}))
-    }
-
-    fn adopted_earlier(self) -> Model {
-        let status = json!({"status": {"defaults": 1, "members": null, "fixedMembers": null}});
-        self.with(|model| {
-            json_patch::merge(&mut model.object, &status);
-            model.object["spec"]["forwardedFor"] = json!("pass");
-        })
     }
 }
 
@@ -34,11 +26,14 @@ fn store() -> Model {
 fn load_runs_all_members_or_none_unless_the_spec_sets_a_scale() {
     for (scaling, expected) in [
         (json!({}), [3, 3, 0, 3]),
-        (json!({"maxScale": 10, "activationScale": 1}), [3, 3, 0, 3]),
+        (json!({"activationScale": 1}), [3, 3, 0, 3]),
+        (json!({"maxScale": 10}), [8, 3, 0, 3]),
         (json!({"maxScale": 8}), [8, 3, 0, 3]),
         (json!({"maxScale": 8, "activationScale": 2}), [8, 2, 0, 2]),
     ] {
         assert_eq!(store().scaling(scaling.clone()).under_orders([8, 2, 0, 2]), expected, "{scaling}");
+        let without_volumes = store().with(|model| model.deployment["spec"]["volumeClaimTemplates"] = Value::Null);
+        assert_eq!(without_volumes.scaling(scaling.clone()).under_orders([8, 2, 0, 2]), expected, "{scaling}");
     }
     assert_eq!(store().scaling(json!({"minScale": 1})).under_orders([8, 1]), [3, 3]);
     assert_eq!(store().scaling(json!({"minScale": 4})).under_orders([8, 4]), [4, 4]);
@@ -57,17 +52,6 @@ fn the_autoscaler_orders_no_more_than_the_members() {
 }
 
 #[test]
-fn an_earlier_adoption_scales_as_before_and_is_warned_until_its_spec_sets_a_scale() {
-    let earlier = store().adopted_earlier().run(2);
-    assert_eq!(earlier.clone().under_orders([8, 1, 0]), [8, 1, 0]);
-    let (reason, message) = earlier.condition("Compatible");
-    assert_eq!(reason, "MembersScaled");
-    assert!(message.ends_with("`scaling: {activationScale: 3, maxScale: 3}`"), "{message}");
-    let chosen = earlier.scaling(json!({"activationScale": 3, "maxScale": 3})).run(2);
-    assert_eq!(chosen.condition("Compatible").0, "NoWarnings");
-}
-
-#[test]
 fn the_owner_changes_the_members_awake_or_asleep() {
     let asleep = || store().order(0, Activator).run(20);
     let declaring_one = |model: Model| {
@@ -78,7 +62,7 @@ fn the_owner_changes_the_members_awake_or_asleep() {
         ("more", store(), 5, 5),
         ("fewer", store(), 2, 2),
         ("one", store(), 1, 1),
-        ("none", store(), 0, 3),
+        ("stopped, and raised", store().scaled_by_hand(0).run(3), 1, 3),
         ("more, asleep", asleep(), 12, 12),
         ("fewer, asleep", asleep(), 2, 2),
         ("woken by hand", asleep(), 1, 3),
@@ -86,7 +70,7 @@ fn the_owner_changes_the_members_awake_or_asleep() {
     ] {
         let changed = model.scaled_by_hand(replicas).run(3);
         assert_eq!(changed.replicas, members, "{case}");
-        assert_eq!(changed.clone().under_orders([8, 0, 1]), [members, 0, members], "{case}");
+        assert_eq!(changed.clone().run(60).under_orders([8, 0, 1]), [members, 0, members], "{case}");
         assert_eq!(changed.order(0, Activator).run(200).deleted().run(10).replicas, members, "{case}, handed back");
     }
 }

@@ -26,9 +26,12 @@ mod releases;
 mod restores;
 mod safety;
 mod simulation;
+mod sleep;
 mod stateful;
+mod stops;
 mod twin;
 mod twin_with_claim;
+mod upgrades;
 mod vendors;
 
 use super::conditions::Observed;
@@ -39,7 +42,8 @@ use super::plan::{Plan, Write};
 use super::replicas::{self, Scaling};
 use super::report::{self, Steps};
 use super::route::{self, Routing};
-use super::{creation, endpoints};
+use super::unbound::Object;
+use super::{creation, endpoints, record};
 use k8s_openapi::api::discovery::v1::Endpoint;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
@@ -105,6 +109,8 @@ struct Model {
     namespace_is_terminating: bool,
     activators_listen: bool,
     progress: Progress,
+    awaits_status: bool,
+    denies_record: bool,
     began: Instant,
     second: u64,
     /// The second since which the Service has led to the activators alone.
@@ -205,6 +211,8 @@ impl Model {
             namespace_is_terminating: false,
             activators_listen: true,
             progress: Progress::default(),
+            awaits_status: false,
+            denies_record: false,
             began: Instant::now(),
             second: 0,
             proxied: None,
@@ -250,6 +258,10 @@ impl Model {
                 self.slices.insert("theirs".into(), json!({"metadata": {"labels": labels}, "endpoints": endpoints}));
             }
             let _ = self.pass();
+            // A status that allows a step to zero causes the next pass at once.
+            if self.awaits_status {
+                let _ = self.pass();
+            }
             self.pods = [self.pods[1], self.replicas];
             self.second += 1;
         }
@@ -257,7 +269,9 @@ impl Model {
     }
 
     fn inputs<'a>(&self, object: &'a ScaledService, scaled: &'a Scaled) -> Inputs<'a> {
-        let info = entry::<WorkloadInfo>("web", self.deployment.clone());
+        let mut deployment = self.deployment.clone();
+        deployment["spec"]["replicas"] = self.replicas.into();
+        let info = entry::<WorkloadInfo>("web", deployment);
         let change = |n: i64| &self.pod_changes[(n as usize).min(self.pod_changes.len() - 1)];
         let service = scaled.route().map(|_| BoundService {
             info: entry::<ServiceInfo>("web", self.service.clone()),
@@ -284,7 +298,7 @@ impl Model {
         let workload = Workload {
             injection_hash: info.template.clone(),
             info: Some(info),
-            has_hpa: self.has_hpa,
+            hpa_maximum: self.has_hpa.then_some(10),
             has_successor: false,
             namespace_is_terminating: self.namespace_is_terminating,
             sets_deletion_cost: true,
@@ -342,11 +356,16 @@ impl Model {
                 return Ok(());
             }
         };
+        let recorded = self.carry_out(|_| record::plan(inputs, resolution));
+        if matches!(recorded, Ok(Object::Changed)) {
+            return self.pass();
+        }
         let routing =
             self.run_with_probe(|latest, passed| route::plan(inputs, latest, phase, passed), Routing::AwaitsProbe);
-        self.carry_out(|latest| super::outside::plan(latest, replicas))?;
+        self.carry_out(|latest| super::outside::plan(inputs, latest, replicas))?;
         let scaling = self
             .run_with_probe(|latest, passed| replicas::plan(inputs, latest, replicas, passed), Scaling::AwaitsProbe);
+        self.awaits_status = matches!(scaling, Ok(Scaling::AwaitsStatus));
         let replica_failure = inputs.workload.info.as_ref().unwrap().replica_failure.clone();
         self.carry_out(|latest| creation::plan(inputs, latest, replicas))?;
         let symptoms = &Symptoms { replica_failure, listening: None };
@@ -354,7 +373,7 @@ impl Model {
         let nodes = self.carry_out(|latest| super::nodes::plan(inputs, latest));
         let latest = &self.latest();
         let observed = Observed { inputs, latest, replicas, symptoms };
-        let steps = Steps { unbound: Ok(()), routing, scaling, fallback, nodes };
+        let steps = Steps { unbound: recorded.map(drop), routing, scaling, fallback, nodes };
         let writes = report::plan(observed, resolution, steps)?.writes;
         writes.into_iter().chain(endpoints::writes(inputs)).try_for_each(|write| self.write(write, latest.now))
     }
@@ -392,25 +411,23 @@ impl Model {
         if !matches!(write, Write::Progress(_) | Write::Event(_) | Write::DeletionCost(..)) {
             self.calls += 1;
             let is_forbidden = self.failing.0 == (0..0) && self.failing.1 == 403 && matches!(write, Write::Replicas(_));
-            if self.failing.0.contains(&self.calls) || is_forbidden {
-                return Err(kube::Error::Api(
-                    from_value(json!({"status": "Failure", "code": self.failing.1, "reason": "", "message": ""}))
-                        .unwrap(),
-                ));
+            let is_denied = self.denies_record && matches!(write, Write::Metadata(_));
+            if self.failing.0.contains(&self.calls) || is_forbidden || is_denied {
+                let code = if is_denied { 403 } else { self.failing.1 };
+                let status = json!({"status": "Failure", "code": code, "reason": "", "message": ""});
+                return Err(kube::Error::Api(from_value(status).unwrap()));
             }
         }
-        if !matches!(write, Write::Finalizers(_) | Write::Status(_) | Write::Event(_) | Write::Progress(_)) {
+        if !matches!(write, Write::Metadata(_) | Write::Status(_) | Write::Event(_) | Write::Progress(_)) {
             assert_eq!(self.object["metadata"]["finalizers"], json!(["other", "zeroscale.dev/restore"]));
             assert!(self.object["status"]["binding"].is_object(), "a write before the binding is stored");
         }
         let had_own_slices = self.has_own_slices();
         let text = match write {
-            Write::Finalizers(patch) => {
+            Write::Metadata(patch) => {
                 merge(&mut self.object, &patch);
-                Some(
-                    if patch["metadata"]["finalizers"] == json!(["other"]) { "-finalizer" } else { "+finalizer" }
-                        .into(),
-                )
+                let finalizers = patch["metadata"]["finalizers"].as_array();
+                finalizers.map(|all| if all.len() == 1 { "-finalizer" } else { "+finalizer" }.into())
             }
             Write::Status(status) => {
                 let old = std::mem::replace(&mut self.object["status"], json!(status));
@@ -474,7 +491,14 @@ impl Model {
                     "an early step to zero"
                 );
                 let policy = &self.deployment["spec"]["persistentVolumeClaimRetentionPolicy"]["whenScaled"];
-                assert!(replicas >= self.replicas || policy != "Delete", "a claim is deleted");
+                let is_accepted = spec["acknowledge"].to_string().contains("deletes-claims");
+                assert!(replicas >= self.replicas || policy != "Delete" || is_accepted, "a claim is deleted");
+                let is_handed_back = self.progress.releasing_since.is_some();
+                let is_announced = self.object["status"]["keepsReplicas"].is_null();
+                assert!(
+                    replicas > 0 || is_handed_back || is_announced,
+                    "the next leader would take our zero for a stop"
+                );
                 self.replicas = replicas;
                 Some(format!("replicas {replicas}"))
             }
@@ -617,5 +641,5 @@ fn a_failure_to_route_restarts_the_grace_period_but_does_not_delay_a_wake_up() {
     let waking = denied(Model::at(0, Activator).order(1, Activator));
     assert_eq!(waking.clone().run(1).ready(), "WriteDenied");
     assert_eq!(waking.timeline(), "0: replicas 1, 1: slice 10.0.1.1");
-    assert_eq!(denied(Model::at(1, Activator).order(0, Activator)).timeline(), "1: slice 10.0.1.1, 6: replicas 0");
+    assert_eq!(denied(Model::at(1, Activator).order(0, Activator)).timeline(), "0: slice 10.0.1.1, 5: replicas 0");
 }

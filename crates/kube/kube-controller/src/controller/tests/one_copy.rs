@@ -30,15 +30,40 @@ fn under_load(simulation: &mut Simulation, pods: u32) -> i64 {
 }
 
 impl Model {
-    /// Adopted with one replica and a claim, and at rest with one pod.
+    /// Adopted with one replica, and at rest with one pod.
     fn single() -> Model {
         let model = Model::new().with(|model| {
             model.resolved.as_mut().unwrap().original_replicas = 1;
-            model.deployment["spec"] = with_claim(deployment(1))["spec"].take();
+            model.deployment["spec"] = deployment(1)["spec"].take();
             model.replicas = 1;
             model.pods = [1; 2];
         });
         model.order(1, Activator).run(40).with(|model| model.log.clear())
+    }
+}
+
+#[tokio::test]
+async fn one_replica_stays_one_until_the_spec_asks_for_several() {
+    let cron = json!({"type": "cron", "metadata": {"start": "0 8 * * *", "end": "0 9 * * *", "desiredReplicas": "3", "timezone": "UTC"}});
+    for (spec, most) in [
+        (json!({}), 1),
+        (json!({"containerConcurrency": 1, "scaling": {"minScale": 1, "activationScale": 1, "target": 1}}), 1),
+        (json!({"triggers": [cron]}), 1),
+        (json!({"acknowledge": ["shared-claim"]}), 1),
+        (json!({"scaling": {"maxScale": 10}}), 10),
+        (json!({"scaling": {"maxScale": 0}}), 0),
+        (json!({"scaling": {"minScale": 2}}), 10),
+        (json!({"scaling": {"minScale": 12}}), 12),
+        (json!({"scaling": {"activationScale": 2}}), 10),
+    ] {
+        for replicas in [0, 1, 2] {
+            let mut simulation = adopted(deployment(replicas), spec.clone());
+            let is_single = most == 1 && replicas <= 1;
+            assert_eq!(under_load(&mut simulation, 4), if is_single { 1 } else { 4 }, "{spec}");
+            let scaled = entry::<Scaled>("web", simulation.objects["web"].clone());
+            assert_eq!(scaled.settings.revision.bounds.max_scale, if most == 1 && !is_single { 10 } else { most });
+            assert_eq!(simulation.condition("Ready").contains("`scaling: {maxScale: 5}`"), is_single, "{spec}");
+        }
     }
 }
 
@@ -48,7 +73,7 @@ async fn one_replica_with_a_claim_stays_one_until_its_owner_lifts_the_rule() {
         let mut simulation = adopted(with_claim(deployment(replicas)), json!({"scaling": {"maxScale": 5}}));
         assert_eq!(under_load(&mut simulation, 4), 1);
         let warning = simulation.condition("Compatible");
-        for part in ["SharedClaim", "only one pod", "claim data", "add shared-claim to spec.acknowledge"] {
+        for part in ["SharedClaim", "only one pod", "claim data", "`acknowledge: [shared-claim]`"] {
             assert!(warning.contains(part), "{warning}");
         }
         let scaled = entry::<Scaled>("web", simulation.objects["web"].clone());
@@ -67,7 +92,7 @@ async fn the_rule_follows_the_template_and_spares_a_workload_that_had_several_re
     assert_eq!(under_load(&mut several, 4), 4);
     assert!(several.condition("Compatible").contains("NoWarnings"));
 
-    let mut later = adopted(deployment(0), json!({}));
+    let mut later = adopted(deployment(0), json!({"scaling": {"maxScale": 5}}));
     later.update_deployment(with_claim(later.deployment.clone()));
     assert_eq!(under_load(&mut later, 4), 1);
     later.update_deployment(deployment(1));
@@ -94,26 +119,23 @@ async fn a_spec_that_needs_several_pods_is_refused() {
 }
 
 #[tokio::test]
-async fn a_service_that_gets_a_claim_keeps_the_pods_that_it_has_or_asks_for() {
-    assert_eq!(under_load(&mut with_later_claim(json!({}), 1), 4), 1);
+async fn a_service_that_gets_a_claim_keeps_the_pods_that_it_has_and_gains_none() {
     for scaling in
         [json!({"minScale": 2}), json!({"activationScale": 2}), json!({"maxScale": 5}), json!({"maxScale": 0})]
     {
-        let mut simulation = with_later_claim(json!({"scaling": scaling}), 1);
-        assert_eq!(under_load(&mut simulation, 4), 4, "{scaling}");
-        assert!(simulation.condition("Compatible").contains("can get several"), "{scaling}");
-        assert!(simulation.condition("Ready").contains("Managed"), "{scaling}");
+        let mut busy = with_later_claim(json!({"scaling": scaling}), 3);
+        assert_eq!([3, 4, 2, 4].map(|pods| under_load(&mut busy, pods)), [3, 3, 2, 2], "{scaling}");
+        assert!(busy.condition("Compatible").contains("no further pod"), "{scaling}");
+        assert_eq!(under_load(&mut with_later_claim(json!({"scaling": scaling}), 1), 4), 1, "{scaling}");
     }
-    let mut busy = with_later_claim(json!({}), 3);
-    assert_eq!([3, 4, 1, 4].map(|pods| under_load(&mut busy, pods)), [3, 4, 1, 1]);
 }
 
 #[tokio::test]
 async fn a_release_that_adds_a_claim_and_replicas_is_not_cut() {
-    let mut simulation = adopted(deployment(0), json!({}));
+    let mut simulation = adopted(deployment(0), json!({"scaling": {"maxScale": 5}}));
     simulation.wake(3);
     simulation.update_deployment(with_claim(deployment(3)));
-    assert_eq!([3, 4].map(|pods| under_load(&mut simulation, pods)), [3, 4]);
+    assert_eq!([3, 4].map(|pods| under_load(&mut simulation, pods)), [3, 3]);
 }
 
 #[tokio::test]
@@ -122,31 +144,42 @@ async fn withdrawing_the_acknowledgement_takes_no_pod_away() {
     let mut simulation = adopted(with_claim(deployment(0)), spec);
     under_load(&mut simulation, 3);
     simulation.patch("web", &json!({"spec": {"acknowledge": null}}));
-    assert_eq!(under_load(&mut simulation, 4), 4);
-    assert!(simulation.condition("Compatible").contains("can get several"));
+    assert_eq!(under_load(&mut simulation, 4), 3);
+    assert!(simulation.condition("Compatible").contains("no further pod"));
 }
 
 #[test]
 fn a_refusal_keeps_the_replicas_that_the_owner_has_set() {
-    let raised = Model::single().scaled_by_hand(3);
+    let with_claim = Model::single().with(|model| model.deployment = with_claim(model.deployment.take())).run(2);
+    let raised = with_claim.scaled_by_hand(3);
     assert_eq!(raised.clone().run(70).replicas, 1);
     assert_eq!(raised.spec(json!({"scaling": {"minScale": 3}})).run(70).replicas, 3);
 }
 
 #[tokio::test]
-async fn a_pod_from_before_the_adoption_gets_no_spare_and_the_advice_starts_none() {
-    let mut simulation = adopted(with_claim(deployment(1)), json!({}));
-    let old = simulation.serving();
-    assert_eq!((under_load(&mut simulation, 0), simulation.serving()), (1, old));
-    assert!(simulation.condition("Compatible").contains("`pausedReplicas: 0`"));
-    simulation.patch("web", &json!({"spec": {"pausedReplicas": 0}}));
-    simulation.settle();
-    assert!(simulation.pods.is_empty());
+async fn a_pod_from_before_the_adoption_gets_no_spare_and_sleeps_unaided() {
+    let mut recreated = deployment(1);
+    recreated["spec"]["strategy"]["type"] = "Recreate".into();
+    let several = json!({"scaling": {"maxScale": 5}});
+    for (workload, spec) in
+        [(deployment(1), json!({})), (with_claim(deployment(1)), several.clone()), (recreated, several)]
+    {
+        let mut simulation = adopted(workload, spec);
+        let old = simulation.serving();
+        assert!(!simulation.condition("Compatible").contains("before the adoption"));
+        simulation.order.0 = 0;
+        for _ in 0..10 {
+            simulation.tick();
+            assert!(simulation.pods.keys().all(|pod| old.contains(pod)));
+        }
+        assert!(simulation.pods.is_empty());
+        assert_eq!(under_load(&mut simulation, 1), 1);
+    }
 }
 
 #[tokio::test]
 async fn a_wake_up_waits_for_the_stopping_pod_only_with_a_maximum_of_one() {
-    for (max_scale, most_pods) in [(1, 1), (2, 2)] {
+    for (max_scale, most_pods) in [(None, 1), (Some(1), 1), (Some(2), 2)] {
         let mut simulation = adopted(deployment(0), json!({"scaling": {"maxScale": max_scale}}));
         simulation.stop_ticks = 6;
         assert_eq!(under_load(&mut simulation, 0), 0);
@@ -165,12 +198,12 @@ async fn a_pod_that_the_next_must_wait_for_has_a_short_grace_period() {
     let mut recreated = deployment(0);
     recreated["spec"]["strategy"] = json!({"type": "Recreate"});
     for (workload, spec, seconds) in [
-        (recreated, json!({}), 50),
-        (with_claim(deployment(0)), json!({}), 50),
-        (with_claim(deployment(0)), json!({"timeouts": {"total": "60s"}}), 110),
-        (with_claim(deployment(0)), json!({"acknowledge": ["shared-claim"]}), 335),
-        (deployment(0), json!({"scaling": {"maxScale": 1}}), 50),
-        (deployment(0), json!({}), 335),
+        (recreated, json!({"scaling": {"maxScale": 5}}), 50),
+        (with_claim(deployment(0)), json!({"scaling": {"maxScale": 5}}), 50),
+        (with_claim(deployment(0)), json!({"acknowledge": ["shared-claim"], "scaling": {"maxScale": 5}}), 335),
+        (deployment(0), json!({}), 50),
+        (deployment(0), json!({"timeouts": {"total": "60s"}}), 110),
+        (deployment(0), json!({"scaling": {"maxScale": 5}}), 335),
     ] {
         let woken = adopted(workload.clone(), spec.clone());
         let mut applied_together = Simulation::new(workload, service());
@@ -214,7 +247,7 @@ fn a_pod_on_a_lost_node_is_left_to_kubernetes_and_blocks_nothing_once_it_is_evic
     assert_eq!(lost.clone().order(0, Activator).timeline(), "");
 
     pod["metadata"]["deletionTimestamp"] = json!(lost.time());
-    let evicted = lost.pods(&[pod]).with(|model| model.replicas = 0);
+    let evicted = lost.pods(&[pod]).with(|model| (model.replicas, model.progress.settled_at) = (0, Some(0)));
     assert_eq!(evicted.clone().run(1).replicas, 1);
     assert_eq!(evicted.with(|model| model.lost_node = Some(Cause::CutOff)).run(1).replicas, 0, "it still reports");
 }

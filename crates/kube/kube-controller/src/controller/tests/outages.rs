@@ -49,12 +49,11 @@ fn a_full_quota_is_remembered_after_the_workload_has_forgotten_it() {
     let denied = Model::at(0, Activator).with(|model| model.deployment["status"]["conditions"] = failure);
     let denied = denied.order(1, Activator).run(1);
     assert_eq!(denied.outage(), "Failing ReplicaFailure");
-    let given_up = denied.with(|model| {
+    let given_up = denied.with(|model| model.pods = [0; 2]).order(0, Activator).run(1).with(|model| {
         model.deployment["status"]["conditions"] = json!([]);
-        model.replicas = 0;
         model.pods = [0; 2];
     });
-    let given_up = given_up.order(0, Activator).run_failing(20);
+    let given_up = given_up.run_failing(20);
     assert_eq!(given_up.condition("Active"), ("LastStartFailed", "The last start was given up: exceeded quota"));
     assert_eq!(given_up.spec(json!({"pausedReplicas": 0})).run(1).outage(), "Paused");
 }

@@ -54,7 +54,7 @@ fn phase(words: &str, resolution: &Resolution) -> &'static str {
     let object = object(words, resolution);
     let scaled = entry::<Scaled>("web", object.clone());
     match Phase::of(&from_value(object).unwrap(), &scaled, resolution) {
-        Phase::Changing(Change::AddingFinalizer) => "AddingFinalizer",
+        Phase::Changing(Change::AddingFinalizer(_)) => "AddingFinalizer",
         Phase::Changing(Change::Binding(_)) => "Binding",
         Phase::Changing(Change::Rebinding { .. }) => "Rebinding",
         Phase::Changing(Change::FollowingSelector { .. }) => "FollowingSelector",

@@ -71,7 +71,8 @@ fn a_template_fails_although_an_older_pod_serves_and_a_rollback_is_not_blamed_fo
 
 #[test]
 fn a_stateful_sets_broken_pod_makes_way_for_a_rollback() {
-    let stateful = Model::at(1, Activator).spec(json!({"scaleTargetRef": {"kind": "StatefulSet"}}));
+    let stateful =
+        Model::at(1, Activator).spec(json!({"scaleTargetRef": {"kind": "StatefulSet"}, "scaling": {"maxScale": 1}}));
     let stateful = stateful.with(|model| model.resolved.as_mut().unwrap().target.kind = "StatefulSet".into());
     let failed = stateful.run(2).pods(&[unpulled('b')]).template("bad", [1, 1, 0]).run(9);
     assert_eq!(failed.with(|model| model.log.clear()).template("good", [1, 0, 0]).timeline(), "0: -pod web-0");
@@ -132,7 +133,7 @@ fn a_template_that_cannot_be_tried_gets_no_pass() {
 
 #[test]
 fn an_applier_of_the_replicas_is_remembered_until_it_leaves_them_out() {
-    let owned = json!([{"manager": "helm", "fieldsV1": {"f:spec": {"f:replicas": {}}}}]);
+    let owned = json!([{"manager": "helm", "operation": "Apply", "fieldsV1": {"f:spec": {"f:replicas": {}}}}]);
     let is_known = |versions: &[(&Value, i64, &str)]| {
         let last = versions.iter().fold(None, |previous, (managed, replicas, template)| {
             let spec = json!({"replicas": replicas, "template": template});
@@ -150,7 +151,7 @@ fn an_applier_of_the_replicas_is_remembered_until_it_leaves_them_out() {
 #[test]
 fn applied_replicas_get_a_second_owner_once() {
     let applied = |replicas: u32| {
-        let managed = json!([{"manager": "helm", "fieldsV1": {"f:spec": {"f:replicas": {}}}}]);
+        let managed = json!([{"manager": "helm", "operation": "Apply", "fieldsV1": {"f:spec": {"f:replicas": {}}}}]);
         let change = json!({"metadata": {"managedFields": managed}, "spec": {"replicas": replicas}});
         Model::at(replicas, Activator).with(|model| json_patch::merge(&mut model.deployment, &change))
     };

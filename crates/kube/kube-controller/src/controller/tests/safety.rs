@@ -83,7 +83,7 @@ fn a_pause_holds_the_replicas_whatever_is_ordered() {
 fn only_a_change_by_hand_that_is_undone_leaves_an_event() {
     let is_noted = |model: Model| model.run(70).events.contains(&"ScaleUndone".to_owned());
     let by_hand = |replicas| Model::at(1, Activator).with(|model| model.replicas = replicas);
-    assert!(is_noted(by_hand(0)) && is_noted(by_hand(3)));
+    assert!(is_noted(by_hand(3)) && !is_noted(by_hand(0)));
     assert!(!is_noted(by_hand(3).spec(json!({"paused": true}))));
     assert!(!is_noted(Model::at(1, Activator).order(3, Activator).run(1).order(0, Activator)));
     assert!(!is_noted(Model::new().order(0, Activator)));
@@ -351,19 +351,6 @@ fn only_a_binding_of_an_earlier_release_defaults_to_loopback() {
     assert_eq!(Model::at(1, Direct).object["status"]["appAddress"], "pod");
     let released = Model::at(1, Direct).with(|model| model.object["status"]["appAddress"] = Value::Null);
     assert_eq!(released.run(1).object["status"]["appAddress"], "loopback");
-}
-
-#[test]
-fn a_service_that_was_adopted_earlier_is_asked_to_choose_its_forwarded_for() {
-    let current = Model::at(1, Direct);
-    assert_eq!((&current.object["status"]["defaults"], current.condition("Compatible").0), (&json!(2), "NoWarnings"));
-    let earlier = current.with(|model| model.object["status"]["defaults"] = Value::Null).run(1);
-    assert_eq!(earlier.object["status"]["defaults"], 1);
-    assert_eq!(earlier.condition("Compatible").0, "ForwardedForAppended");
-    for choice in ["pass", "append"] {
-        let chosen = earlier.clone().with(|model| model.object["spec"]["forwardedFor"] = choice.into()).run(1);
-        assert_eq!((&chosen.object["status"]["defaults"], chosen.condition("Compatible").0), (&json!(1), "NoWarnings"));
-    }
 }
 
 #[test]

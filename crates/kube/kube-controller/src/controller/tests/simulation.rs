@@ -163,8 +163,22 @@ impl Simulation {
     }
 
     pub(super) fn update_deployment(&mut self, new: Value) {
-        self.deployment = self.admit("Deployment", new, &self.deployment);
+        self.store_deployment(self.admit("Deployment", new, &self.deployment));
+    }
+
+    /// Bypasses the webhook, as a namespace without the label does.
+    pub(super) fn store_deployment(&mut self, new: Value) {
+        self.deployment = new;
         self.publish_deployment();
+    }
+
+    pub(super) fn denial(&self, object: &Value, old: &Value) -> Option<String> {
+        self.webhook.denial("deployments", &name("web"), object, old)
+    }
+
+    /// The new leader has followed the watches, but remembers nothing of earlier passes.
+    pub(super) fn change_leader(&self) {
+        self.context().progress.lock().clear();
     }
 
     pub(super) fn create(&mut self, object: &str, spec: Value) {
@@ -348,7 +362,7 @@ impl Simulation {
         let was_idle = std::mem::replace(&mut self.order.0, wanted) == 0;
         for object in context.cluster.scaled.names() {
             let scaled = context.cluster.scaled.get(&object).unwrap();
-            if was_idle && !scaled.deleting && self.slow_write.is_none() && scale::may_start(context, &scaled) {
+            if was_idle && !scaled.deleting && self.slow_write.is_none() && scale::may_start(context, &scaled, wanted) {
                 context.progress(&object, |progress| progress.settled_at = None);
                 self.write(&object, Write::Replicas(wanted.into()));
             }
@@ -363,6 +377,8 @@ impl Simulation {
     pub(super) fn store_replicas(&mut self, replicas: i64) {
         self.changes += 1;
         self.deployment["spec"]["replicas"] = replicas.into();
+        self.deployment["metadata"]["managedFields"] = Value::Null;
+        self.publish_deployment();
     }
 
     /// Runs until nothing changes and nothing waits.
@@ -413,8 +429,11 @@ impl Simulation {
                 return;
             }
         };
+        if self.carry_out(inputs, |_| record::plan(inputs, resolution)) == Object::Changed {
+            return;
+        }
         let routing = self.carry_out(inputs, |latest| route::plan(inputs, latest, phase, true));
-        self.carry_out(inputs, |latest| outside::plan(latest, replicas));
+        self.carry_out(inputs, |latest| outside::plan(inputs, latest, replicas));
         let scaling = self.carry_out(inputs, |latest| replicas::plan(inputs, latest, replicas, true));
         let symptoms = &Symptoms::default();
         self.carry_out(inputs, |latest| fallback::plan(inputs, latest, symptoms));
@@ -433,7 +452,7 @@ impl Simulation {
 
     fn write(&mut self, object: &Name, write: Write) {
         match write {
-            Write::Finalizers(patch) => self.patch(&object.name, &patch),
+            Write::Metadata(patch) => self.patch(&object.name, &patch),
             Write::Status(status) => {
                 let mut new = self.objects[&*object.name].clone();
                 new["status"] = json!(status);

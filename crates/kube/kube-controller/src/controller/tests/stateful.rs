@@ -104,25 +104,7 @@ fn a_needed_set_runs_with_all_members_unless_its_owner_says_otherwise() {
     assert_eq!(needed().spec(json!({"scaling": {"activationScale": 2}})).order(2, Activator).run(5).replicas, 2);
     assert_eq!(woken(needed().scaled_by_hand(12)), 12, "grown by a manifest");
     assert_eq!(woken(needed().paused().scaled_by_hand(2).run(3).spec(json!({"paused": false}))), 2, "shrunk");
-    let without_volumes =
-        Model::stateful(false).with(|model| model.deployment["spec"]["volumeClaimTemplates"] = json!([]));
-    assert_eq!(woken(without_volumes), 1, "not needed");
     assert_eq!(needed().order(0, Activator).run(5).template("new", [0; 3]).run(2).replicas, 3, "a trial");
-}
-
-#[test]
-fn data_that_a_sleep_loses_is_warned_of() {
-    let reason = |model: Model, volume: Value| {
-        let spec = json!({"spec": {"volumeClaimTemplates": null, "template": {"spec": {"volumes": [volume]}}}});
-        let model = model.with(|model| json_patch::merge(&mut model.deployment, &spec)).run(2);
-        model.condition("Compatible").0.to_owned()
-    };
-    let database = || Model::stateful(true);
-    assert_eq!(reason(database(), json!({"emptyDir": {}})), "EphemeralData");
-    assert_eq!(reason(database(), json!({"persistentVolumeClaim": {}})), "NoWarnings");
-    assert_eq!(reason(database().spec(json!({"scaling": {"minScale": 1}})), json!({"emptyDir": {}})), "NoWarnings");
-    assert_eq!(reason(Model::at(1, Activator), json!({"emptyDir": {}})), "NoWarnings");
-    assert_eq!(reason(Model::at(1, Activator), json!({"ephemeral": {}})), "EphemeralData");
 }
 
 #[test]
@@ -131,7 +113,7 @@ fn a_stop_is_obeyed_whichever_object_is_written_first() {
     let end = |model: Model| model.run(9).replicas;
     for give_up in [Model::paused, Model::deleted] {
         assert_eq!(end(give_up(running().overruled(0).run(3))), 0, "kept by the webhook");
-        assert_eq!(end(give_up(running().scaled_by_hand(0).run(3))), 0, "undone");
+        assert_eq!(end(give_up(running().scaled_by_hand(0).run(3))), 0, "held");
         assert_eq!(end(give_up(running().scaled_by_hand(0))), 0, "at the same moment");
         assert_eq!(end(give_up(running()).run(1).scaled_by_hand(0)), 0, "the other order");
         assert_eq!(end(give_up(running().overruled(0).run(61))), 2, "another release");

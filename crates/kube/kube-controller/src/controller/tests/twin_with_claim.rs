@@ -1,6 +1,6 @@
 //! Seeded load and edits go to an app with one writer, and to a plain twin of it.
 //!
-//! Ours never has more pods on the claim than the twin, and loses no write that it has acknowledged.
+//! Ours never has more pods than the twin, and loses no write that it has acknowledged.
 
 use super::safety::{running, unready, waiting};
 use super::simulation::{Simulation, deployment, scaled_service, service, with_claim};
@@ -75,7 +75,8 @@ struct Twins {
 impl Twins {
     fn new(seed: u64, spec: Value) -> Twins {
         let mut random = Rng::with_seed(seed);
-        let mut manifest = with_claim(deployment(1));
+        let mut manifest =
+            if spec["scaling"]["maxScale"].is_null() { deployment(1) } else { with_claim(deployment(1)) };
         manifest["spec"]["strategy"]["type"] = random.choice(["Recreate", "RollingUpdate"]).into();
         let stop_ticks = random.u64(1..6);
         let log = vec![format!("seed {seed}: {}, stops in {stop_ticks} ticks", manifest["spec"]["strategy"])];
@@ -127,11 +128,7 @@ impl Twins {
     /// Goes to some moment after the step to zero.
     fn begin_to_sleep(&mut self) {
         self.ours.order.0 = 0;
-        // Only a pause stops a pod from before the adoption.
-        let pause = self.ours.condition("Compatible").contains("before the adoption").then_some(0);
-        self.ours.patch(&self.object, &json!({"spec": {"pausedReplicas": pause}}));
         self.until("at zero", |twins| twins.ours.replicas() == 0);
-        self.ours.patch(&self.object, &json!({"spec": {"pausedReplicas": null}}));
         let ticks = self.random.choice([0, 0, 1, 2, 9]).unwrap();
         self.note(&format!("{ticks} ticks after the step to zero"));
         (0..ticks).for_each(|_| self.tick());
@@ -215,11 +212,14 @@ fn has_one_pod(twin: &Simulation) -> bool {
 
 /// `ZEROSCALE_TEST_SEED` and `ZEROSCALE_TEST_SETS` choose other and more sequences.
 #[tokio::test]
-async fn ours_has_no_more_pods_on_the_claim_than_the_twin_and_loses_no_write() {
+async fn ours_has_no_more_pods_than_the_twin_and_loses_no_write() {
     let round: u64 = std::env::var("ZEROSCALE_TEST_SEED").map_or(0, |seed| seed.parse().unwrap());
     let count: u64 = std::env::var("ZEROSCALE_TEST_SETS").map_or(SEQUENCES, |count| count.parse().unwrap());
     for seed in round * count..(round + 1) * count {
-        let Outcome { steps_with_more_pods, lost_writes, log } = Twins::new(seed, scaled_service()).run();
+        // A claim limits an app whose spec allows several pods, and no claim is needed otherwise.
+        let mut spec = scaled_service();
+        spec["scaling"]["maxScale"] = json!((seed % 2 == 0).then_some(5));
+        let Outcome { steps_with_more_pods, lost_writes, log } = Twins::new(seed, spec).run();
         assert_eq!((steps_with_more_pods, lost_writes), (0, 0), "steps with more pods, and lost writes: {log:#?}");
     }
 }
@@ -228,6 +228,7 @@ async fn ours_has_no_more_pods_on_the_claim_than_the_twin_and_loses_no_write() {
 async fn the_twins_differ_in_both_once_the_owner_lifts_the_rule() {
     let mut spec = scaled_service();
     spec["acknowledge"] = json!(["shared-claim"]);
+    spec["scaling"]["maxScale"] = 5.into();
     let outcomes = Vec::from_iter((0..3).map(|seed| Twins::new(seed, spec.clone()).run()));
     assert!(outcomes.iter().any(|outcome| outcome.steps_with_more_pods > 0));
     assert!(outcomes.iter().any(|outcome| outcome.lost_writes > 0));

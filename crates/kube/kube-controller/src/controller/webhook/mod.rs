@@ -1,7 +1,7 @@
-//! The mutating webhook, which never denies a request.
+//! The mutating webhook.
 //!
 //! It adds the sidecar to [`pods`]. It also keeps an applied manifest from undoing an adoption: a Service gets no selector
-//! back, and [`workloads`] keep their replicas.
+//! back, and [`workloads`] keep their replicas. The only write that it denies is a stop that would have no effect.
 
 mod certificate;
 mod pods;
@@ -24,6 +24,7 @@ use kube_api::client::decode::without_managed_fields;
 use kube_api::client::errors::without_values;
 use kube_api::name::Name;
 use kube_api::names::SELECTOR_ANNOTATION;
+use kube_api::workload;
 use kube_checks::context::Context;
 use kube_checks::objects::ServiceInfo;
 use runtime::net::accept::{self, Limits};
@@ -102,9 +103,11 @@ impl Webhook {
         let old = &serde_json::to_value(&request.old_object)?;
         // `kubectl diff` and GitOps tools would show a time in a dry run as drift.
         let time = (!request.dry_run).then(Timestamp::now);
-        let mutated = self.mutate(&request.kind.kind, name, &object, old, time);
         let mut response = AdmissionResponse::from(&request);
-        match mutated {
+        if let Some(denial) = self.denial(&request.resource.resource, &name, &object, old) {
+            return Ok(serde_json::to_vec(&response.deny(denial).into_review())?);
+        }
+        match self.mutate(&request.kind.kind, name, &object, old, time) {
             Ok(Some(Mutation { object: mutated, warning })) => {
                 response = response.with_patch(json_patch::diff(&object, &mutated))?;
                 response.warnings = warning.map(|warning| vec![warning]);
@@ -116,6 +119,12 @@ impl Webhook {
             }
         }
         Ok(serde_json::to_vec(&response.into_review())?)
+    }
+
+    /// Why the write must fail. `object` is of this resource, or is its scale.
+    pub(super) fn denial(&self, resource: &str, name: &Name, object: &Value, old: &Value) -> Option<String> {
+        let kind = workload::kinds().into_iter().find(|kind| kind.plural == resource)?.kind;
+        workloads::denial(&self.context, &kind, name, object, old)
     }
 
     /// Returns `None` to admit `object` as it is. `old` is the stored object, and `time` is `None` in a dry run.

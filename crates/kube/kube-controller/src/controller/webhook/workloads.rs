@@ -1,19 +1,21 @@
 //! Keeps an applied manifest from changing replicas that we have set.
 //!
-//! A manifest may raise the replicas. It may not lower them, as it does to 1 by leaving them out. Neither may it start
-//! a pod beside the one that we are stopping, if the app must run as a single copy. It may give a StatefulSet fewer
-//! members, because load does not choose their number.
+//! A manifest may raise the replicas, or stop the workload with a new zero. It may not lower them otherwise, as it does
+//! to 1 by leaving them out. Neither may it start a pod beside the one that we are stopping, if the app must run as a
+//! single copy. It may give a StatefulSet fewer members, because load does not choose their number.
 
-use super::Mutation;
+use super::{Mutation, decode};
 use k8s_openapi::jiff::Timestamp;
-use kube_api::cache::Key;
+use kube_api::cache::{Entry, Key};
 use kube_api::name::Name;
 use kube_api::names::OVERRULED_ANNOTATION;
-use kube_api::workload::storage::Storage;
-use kube_api::workload::{Overruled, declares_one_replica};
+use kube_api::workload::zero::Zero;
+use kube_api::workload::{Overruled, RolloutHold, WorkloadInfo};
 use kube_checks::context::Context;
+use kube_checks::sleep::{DELETES_CLAIMS, HELD_ROLLOUT};
 use kube_watch::cluster::scaled::Scaled;
 use serde_json::{Value, json};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// How long [`OVERRULED_ANNOTATION`] stays unchanged while further manifests ask for the same replicas.
@@ -32,17 +34,24 @@ pub(super) fn mutate(
 ) -> Option<Mutation> {
     let running = old["spec"]["replicas"].as_i64()?;
     let asked_for = object["spec"]["replicas"].as_i64()?;
-    let mut holders = context.cluster.holders(Key::workload(&name.namespace, kind, &name.name));
-    let scaled = holders.find(|scaled| sets_replicas(context, scaled))?;
+    let scaled = scaler_of(context, kind, name)?;
+    let (before, after) = versions(context, &scaled, object, old)?;
 
     let is_stopping = kind == "Deployment" && running == 0 && has_old_copy(context, &scaled);
+    let members = scaled.status.members.filter(|_| scaled.has_fixed_members());
+    let is_partitioned = after.held_by == Some(RolloutHold::Partition) && !scaled.spec.acknowledges(HELD_ROLLOUT.entry);
     let kept = if is_stopping {
         0
-    } else if Storage::of(&object["spec"]).deletes_claims {
+    } else if after.storage.deletes_claims && !scaled.spec.acknowledges(DELETES_CLAIMS.entry) {
         // The manifest's retention policy deletes the claims of pods beyond the replicas. It would also take those of
         // the pods that are still stopping after a scale-down of ours, so the replicas must include these pods.
         asked_for.max(running).max(replicas_with_every_pod(context, &scaled, &object["spec"]))
-    } else if scaled.status.fixed_members && (asked_for > 1 || declares_one_replica(object)) {
+    } else if running == 0 && asked_for == 0 && is_partitioned {
+        // At zero, Kubernetes would complete the rollout at once.
+        scaled.status.members.unwrap_or(1)
+    } else if (asked_for == 0 && is_new_zero(&scaled, &before, &after))
+        || (members.is_some() && (asked_for > 1 || (asked_for == 1 && after.declares_one_replica())))
+    {
         asked_for
     } else {
         asked_for.max(running)
@@ -61,7 +70,7 @@ pub(super) fn mutate(
         mutated["metadata"]["annotations"][OVERRULED_ANNOTATION] = note(overruled, old).into();
     }
     let cause = format!("spec.replicas stays {kept}, because ScaledService {} sets it", scaled.name.name);
-    let remedy = match scaled.status.fixed_members && asked_for > 0 {
+    let remedy = match members.is_some() && asked_for > 0 {
         true => "to change the number of members, use `kubectl scale`",
         false => "to choose the number, set pausedReplicas or paused there",
     };
@@ -69,11 +78,55 @@ pub(super) fn mutate(
     Some(Mutation { object: mutated, warning })
 }
 
-/// Whether the controller chooses the replicas of this ScaledService's workload.
-fn sets_replicas(context: &Context, scaled: &Scaled) -> bool {
-    let is_leaving = scaled.deleting || context.cluster.is_uninstalling();
-    let is_left_to_others = scaled.pause.is_some() || scaled.spec.is_scaled_by_keda() || context.caches.has_hpa(scaled);
-    !is_leaving && !is_left_to_others
+/// Refuses a zero that is written over the zero of a sleep. No watch would see it, so the next request would start the
+/// app that its owner takes for stopped. `object` and `old` are workloads, or their scales.
+pub(super) fn denial(context: &Context, kind: &str, name: &Name, object: &Value, old: &Value) -> Option<String> {
+    let is_at_zero = |object: &Value| object["spec"]["replicas"].as_i64().unwrap_or(0) == 0;
+    if !is_at_zero(old) || !is_at_zero(object) {
+        return None;
+    }
+    // With `keepsReplicas`, the first zero is somebody else's too, and is about to hold.
+    let scaled = scaler_of(context, kind, name).filter(|scaled| !scaled.status.keeps_replicas)?;
+    let is_stop = object["kind"] == "Scale" || {
+        let (before, after) = versions(context, &scaled, object, old)?;
+        // A release that was exported during a sleep has its zero by accident.
+        before.template == after.template && after.manifest_has_zero == Some(true) && !had_zero(&scaled, &before)
+    };
+    let Name { namespace, name: own } = &scaled.name;
+    let patch = r#"'{"spec": {"pausedReplicas": 0}}'"#;
+    is_stop.then(|| {
+        format!(
+            "{kind} {} is asleep, and the next request wakes it; to keep it at zero, run: \
+             kubectl -n {namespace} patch scaledservice {own} --type merge -p {patch}",
+            name.name
+        )
+    })
+}
+
+/// Returns the workload's ScaledService, if the controller chooses the replicas.
+fn scaler_of(context: &Context, kind: &str, name: &Name) -> Option<Arc<Scaled>> {
+    context.cluster.holders(Key::workload(&name.namespace, kind, &name.name)).find(|scaled| {
+        let is_leaving = scaled.deleting || context.cluster.is_uninstalling();
+        let is_paused = scaled.pause.is_some() || scaled.status.stopped;
+        !is_leaving && !is_paused && !scaled.spec.is_scaled_by_keda() && !context.caches.has_hpa(scaled)
+    })
+}
+
+/// Returns the stored and the new workload, as the cache would keep them.
+fn versions(context: &Context, scaled: &Scaled, object: &Value, old: &Value) -> Option<(WorkloadInfo, WorkloadInfo)> {
+    let cached = context.caches.workload(&scaled.name, &scaled.status.binding.as_ref()?.target);
+    let before = WorkloadInfo::new(scaled.name.clone(), decode(old).ok()?, cached.as_deref());
+    let after = WorkloadInfo::new(scaled.name.clone(), decode(object).ok()?, Some(&before));
+    Some((before, after))
+}
+
+fn had_zero(scaled: &Scaled, before: &WorkloadInfo) -> bool {
+    before.manifest_has_zero.unwrap_or(scaled.was_adopted_at_zero())
+}
+
+/// Whether the zero of `after` is more than a manifest that is applied again.
+fn is_new_zero(scaled: &Scaled, before: &WorkloadInfo, after: &WorkloadInfo) -> bool {
+    after.zero == Some(Zero::Command) || !had_zero(scaled, before)
 }
 
 /// Whether an app that must run as a single copy still has a pod to wait for. Scaling to zero does not end a pod
