@@ -11,6 +11,7 @@ use kube_watch::announce::{self, Announcements};
 use kube_watch::auth::Authenticator;
 use kube_watch::cluster::Cluster;
 use kube_watch::cluster::activators::await_unlisted;
+use kube_watch::node::OwnNode;
 use kube_watch::publish::{Reader, start as publish_snapshots};
 use kube_watch::routing::forbidden::auth_server_refusal;
 use kube_watch::routing::start as publish_routes;
@@ -46,6 +47,7 @@ pub(crate) struct Options {
     token_file: PathBuf,
     /// The options for Ingresses and the Gateway API, if they are served.
     ingress: Option<IngressOptions>,
+    node: OwnNode,
 }
 
 impl Options {
@@ -57,7 +59,7 @@ impl Options {
             env.has_no_effect(&["ZEROSCALE_ACCESS_LOG", "ZEROSCALE_PROXY_PROTOCOL_FROM"], "while the ingress is off");
         }
         env.has_no_effect(&NOT_ON_KUBERNETES, "on Kubernetes");
-        Options { token_file: env.required("ZEROSCALE_TOKEN_FILE").into(), ingress }
+        Options { token_file: env.required("ZEROSCALE_TOKEN_FILE").into(), ingress, node: OwnNode::read(env) }
     }
 }
 
@@ -66,7 +68,7 @@ impl Options {
 /// This platform has no shared request port, because through such a port any caller could name any service.
 pub(crate) fn join(
     settings: &mut Settings,
-    Options { token_file, ingress }: Options,
+    Options { token_file, ingress, node }: Options,
     stats: StatsChannels,
     link: &Shutdown,
 ) -> Result<Joined, String> {
@@ -74,7 +76,7 @@ pub(crate) fn join(
     let mut tasks = JoinSet::new();
     let cluster = Cluster::connect(&mut tasks)?;
     let announcements = Arc::new(Announcements::default());
-    let snapshots = publish_snapshots(cluster.clone(), Reader::Activator(announcements.clone()), &mut tasks);
+    let snapshots = publish_snapshots(cluster.clone(), Reader::Activator(announcements.clone(), node), &mut tasks);
     let authenticator = Authenticator::start(cluster.clone(), &mut tasks);
     tasks.spawn(announce::serve(listener, authenticator, announcements));
     let routes = publish_routes(cluster.clone(), snapshots.clone(), ingress, &mut tasks);

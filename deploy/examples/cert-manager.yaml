@@ -25,7 +25,6 @@ metadata:
   name: web
   annotations:
     cert-manager.io/issuer: letsencrypt
-    zeroscale.dev/guards: "{httpsRedirect: true}"
 spec:
   ingressClassName: zeroscale
   tls:

@@ -283,8 +283,8 @@ spec:
                 type: object
               appAddress:
                 description: |-
-                  Where the sidecar connects to the app. With loopback, the app sees every request come from 127.0.0.1.
-                  Default: status.appAddress.
+                  Where the sidecar connects to the app: with pod, from and to the pod's address, and with loopback, from and to
+                  127.0.0.1. The app may then take every caller for a local one. Default: from the pod's address to 127.0.0.6.
                 enum:
                 - pod
                 - loopback
@@ -1060,7 +1060,9 @@ spec:
                 - createdUntil
                 type: object
               appAddress:
-                description: "The default of spec.appAddress: pod, or loopback if a release without that field has managed the object."
+                description: >-
+                  Always pod. Without it, a rollback would make loopback the default of
+                  spec.appAddress.
                 enum:
                 - pod
                 - loopback
@@ -1152,6 +1154,11 @@ spec:
                 type: object
               clientAffinity:
                 description: "Set if a Service has sessionAffinity: ClientIP, which the activators then carry out."
+                type: boolean
+              closed:
+                description: >-
+                  Set while the object or its Service has guards, which only a route can enforce.
+                  All requests get 503.
                 type: boolean
               conditions:
                 default: []
@@ -1318,6 +1325,38 @@ spec:
                   triggers cannot reach them or the pods.
                 items:
                   type: string
+                type: array
+              restrictedPorts:
+                description: >-
+                  The activator ports whose callers a NetworkPolicy restricts. An activator
+                  refuses its own node there.
+                items:
+                  properties:
+                    activatorPort:
+                      description: Its number.
+                      format: int32
+                      maximum: 65535.0
+                      minimum: 1.0
+                      type: integer
+                    ranges:
+                      description: The addresses that the policies admit.
+                      items:
+                        properties:
+                          cidr:
+                            description: As in a NetworkPolicy's ipBlock.
+                            type: string
+                          except:
+                            description: The parts of it that are left out.
+                            items:
+                              type: string
+                            type: array
+                        required:
+                        - cidr
+                        type: object
+                      type: array
+                  required:
+                  - activatorPort
+                  type: object
                 type: array
               serviceSelector:
                 additionalProperties:
@@ -1862,6 +1901,8 @@ spec:
             - {name: "ZEROSCALE_MESH", value: "disabled"}
             - {name: "ZEROSCALE_TOKEN_FILE", value: "/var/run/secrets/zeroscale.dev/token"}
             - {name: "ZEROSCALE_TRUSTED_PROXIES", value: "10.0.0.0/8,172.16.0.0/12,192.168.0.0/16,100.64.0.0/10,fc00::/7"}
+            - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+            - {name: HOST_IPS, valueFrom: {fieldRef: {fieldPath: status.hostIPs}}}
           ports:
             - {name: announce, containerPort: 8082}
             - {name: metrics, containerPort: 9090}
@@ -1956,6 +1997,8 @@ spec:
             httpGet: {path: /healthz, port: metrics}
             periodSeconds: 2
             timeoutSeconds: 3
+            # A replica that hangs leaves the webhook's Service before a pod's last call.
+            failureThreshold: 2
           livenessProbe:
             httpGet: {path: /livez, port: metrics}
             timeoutSeconds: 5
@@ -1982,6 +2025,7 @@ metadata:
     # AKS would rewrite the namespaceSelectors, and each upgrade with Helm 4 would conflict with that.
     admissions.enforcer/disabled: "true"
 webhooks:
+  # The API server calls a webhook once. If that call meets an autoscaler that hangs, the next entries try again.
   - name: pods.zeroscale.dev
     admissionReviewVersions: [v1]
     sideEffects: None
@@ -1992,6 +2036,36 @@ webhooks:
       service: {name: zeroscale-webhook, namespace: "zeroscale-system"}
     namespaceSelector:
       matchLabels: {zeroscale.dev/inject: enabled}
+    rules:
+      - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [CREATE], scope: Namespaced}
+  - name: pods-2.zeroscale.dev
+    admissionReviewVersions: [v1]
+    sideEffects: None
+    # Requests are served without the webhook, so it never blocks the cluster.
+    failurePolicy: Ignore
+    timeoutSeconds: 5
+    clientConfig:
+      service: {name: zeroscale-webhook, namespace: "zeroscale-system"}
+    namespaceSelector:
+      matchLabels: {zeroscale.dev/inject: enabled}
+    matchConditions:
+      - name: not-injected
+        expression: '!("zeroscale.dev/injected" in object.metadata.?annotations.orValue({}))'
+    rules:
+      - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [CREATE], scope: Namespaced}
+  - name: pods-3.zeroscale.dev
+    admissionReviewVersions: [v1]
+    sideEffects: None
+    # Requests are served without the webhook, so it never blocks the cluster.
+    failurePolicy: Ignore
+    timeoutSeconds: 5
+    clientConfig:
+      service: {name: zeroscale-webhook, namespace: "zeroscale-system"}
+    namespaceSelector:
+      matchLabels: {zeroscale.dev/inject: enabled}
+    matchConditions:
+      - name: not-injected
+        expression: '!("zeroscale.dev/injected" in object.metadata.?annotations.orValue({}))'
     rules:
       - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [CREATE], scope: Namespaced}
   - name: services.zeroscale.dev

@@ -23,8 +23,10 @@ Exit codes: 0 if the files are valid, 1 if not or if an object is refused, 64 fo
 pub(crate) struct CheckFlags {
     #[command(flatten)]
     up: UpFlags,
-    /// Judge Ingresses as with the chart value ingress.httpsRedirect
+    /// The chart value ingress.httpsRedirect, by which Ingresses are judged
     #[arg(long, env = "ZEROSCALE_INGRESS_HTTPS_REDIRECT", value_parser = clap::builder::BoolishValueParser::new())]
+    #[arg(value_name = "BOOL", action = clap::ArgAction::Set, num_args = 0..=1, require_equals = true)]
+    #[arg(default_value_t = true, default_missing_value = "true")]
     https_redirect: bool,
     /// Check ScaledServices against the cluster of the current kubeconfig context
     #[arg(long, conflicts_with = "projects")]

@@ -1,10 +1,11 @@
 //! Finds the address at which the app listens, if several are allowed.
 //!
-//! Apps often grant more to connections from loopback. An injected sidecar therefore prefers the pod's addresses, and
-//! uses loopback only as a fallback.
+//! Apps often grant more to a peer that is loopback, or that has the connection's local address. An injected sidecar is
+//! neither if it connects from the pod's address to loopback. Only an app that listens on the pod's address alone is
+//! called there.
 
 use crate::readiness::{Target, connect};
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -14,6 +15,9 @@ use tokio::time::{sleep, timeout};
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// How often the preferred addresses are tried again while a fallback is in use.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Where an app that listens on all addresses is called. It may have another site on 127.0.0.1, for local users only.
+const ANY_IPV4: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 6);
 
 pub(crate) struct AppAddress {
     /// The allowed addresses, in order of preference. There is at least one.
@@ -25,14 +29,18 @@ pub(crate) struct AppAddress {
 }
 
 impl AppAddress {
-    pub(crate) fn new(preferred: SocketAddr, fallbacks: &[IpAddr]) -> AppAddress {
-        let mut candidates = vec![preferred];
-        for &ip in fallbacks {
-            if ip != preferred.ip() {
-                candidates.push(SocketAddr::new(ip, preferred.port()));
+    /// Loopback comes first in each family that has an address among `sources`.
+    pub(crate) fn new(configured: SocketAddr, fallbacks: &[IpAddr], sources: &[IpAddr]) -> AppAddress {
+        let has_source = |ip: &IpAddr| sources.iter().any(|source| source.is_ipv4() == ip.is_ipv4());
+        let loopback = [ANY_IPV4.into(), Ipv6Addr::LOCALHOST.into()].into_iter().filter(has_source);
+        let mut candidates = Vec::new();
+        for ip in loopback.chain([configured.ip()]).chain(fallbacks.iter().copied()) {
+            let address = SocketAddr::new(ip, configured.port());
+            if !candidates.contains(&address) {
+                candidates.push(address);
             }
         }
-        let found = AtomicBool::new(fallbacks.is_empty());
+        let found = AtomicBool::new(candidates.len() == 1);
         AppAddress { candidates: candidates.into(), chosen: AtomicUsize::new(0), found }
     }
 
@@ -95,16 +103,16 @@ mod tests {
         let port = fallback.local_addr().unwrap().port();
         let first = SocketAddr::from(([127, 0, 28, 1], port));
         let closed = IpAddr::from([127, 0, 28, 2]);
-        assert!(!AppAddress::new(first, &[closed]).find().await);
-        assert!(AppAddress::new(first, &[]).find().await, "without fallbacks the probes decide");
+        assert!(!AppAddress::new(first, &[closed], &[]).find().await);
+        assert!(AppAddress::new(first, &[], &[]).find().await, "without fallbacks the probes decide");
 
-        let address = AppAddress::new(first, &[first.ip(), closed, last.ip()]);
+        let address = AppAddress::new(first, &[first.ip(), closed, last.ip()], &[]);
         assert_eq!((address.find().await, address.get()), (true, last));
         let _preferred = TcpListener::bind(first).await.unwrap();
         address.move_to_preferred().await;
         assert_eq!(address.get(), first);
 
-        let both_open = AppAddress::new(first, &[last.ip()]);
+        let both_open = AppAddress::new(first, &[last.ip()], &[]);
         assert_eq!((both_open.find().await, both_open.get()), (true, first));
     }
 }

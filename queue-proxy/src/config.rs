@@ -112,6 +112,8 @@ pub struct Config {
     pub owner_stops: Option<CancellationToken>,
     /// The addresses to try if the app does not listen at its configured one (`ZEROSCALE_APP_FALLBACK_ADDRS`).
     pub(crate) app_fallbacks: Vec<IpAddr>,
+    /// The addresses to connect from if the app is on loopback (`ZEROSCALE_APP_SOURCE_ADDRS`).
+    pub(crate) app_sources: Vec<IpAddr>,
     /// The secret that a caller of the drain hook must send (`ZEROSCALE_DRAIN_SECRET`).
     pub(crate) drain_secret: Option<Secret>,
     /// The secret that a trusted peer must send with internal headers (`ZEROSCALE_PEER_SECRET`). An embedded sidecar
@@ -166,6 +168,7 @@ impl Config {
             app_exited: None,
             owner_stops: None,
             app_fallbacks: Vec::new(),
+            app_sources: Vec::new(),
             drain_secret: None,
             peer_secret: None,
         }

@@ -220,6 +220,7 @@ async fn serve_main(
     if sidecar.config.full_duplex {
         settings.reuse_after_early_answer = false;
     }
+    worker.pool().connect_from(&sidecar.config.app_sources);
     let workers = Workers::only(worker.clone());
 
     let mut plaintext = Port::from(plaintext);

@@ -90,7 +90,7 @@ impl Sidecar {
         Sidecar {
             settings: ProxySettings::new(&config),
             trust_without_secret: Trust { peers: Ranges::nobody(), ..config.trust.clone() },
-            app: AppAddress::new(config.app, &config.app_fallbacks),
+            app: AppAddress::new(config.app, &config.app_fallbacks, &config.app_sources),
             responses: if counts_responses { Some(ResponseCounter::default()) } else { None },
             awake: config.activity.as_ref().map(|activity| activity.awake.clone()).unwrap_or_default(),
             config,

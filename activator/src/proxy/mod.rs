@@ -20,6 +20,7 @@ mod admit;
 mod affinity;
 mod audience;
 mod auth;
+mod barred;
 mod client;
 mod context;
 mod directory;
@@ -103,6 +104,10 @@ async fn attempt(mut ctx: Box<RequestContext>) -> Handled {
         Ok(permit) => permit,
         Err(refusal) => return Handled::Reply(queue::give_up(&mut ctx, refusal)),
     };
+    // Whether the caller is barred can depend on the pod that it has waited for.
+    if let Some(reason) = barred::reason(&ctx.session, &ctx.revision) {
+        return Handled::Reply(reject::reject(&mut ctx, reason.into()));
+    }
     // Each rare step is boxed, so that it does not enlarge every attempt's future.
     let classifying = {
         let outcome = match ctx.session.activator.shared.listener {

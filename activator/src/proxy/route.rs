@@ -6,7 +6,7 @@
 use super::access_log::AccessLog;
 use super::context::Session;
 use super::guard::{self, Next, Sender};
-use super::{audience, directory, edge, loops, respond, wake_rules};
+use super::{audience, barred, directory, edge, loops, reject, respond, wake_rules};
 use crate::Listener;
 use crate::revision::Revision;
 use crate::routing::filters::Matched;
@@ -128,6 +128,9 @@ fn finish_routing(
             Ok(upstream)
         }
         Ok(Destination::Revision(revision)) => {
+            if let Some(reason) = barred::reason(session, &revision) {
+                return Err(Box::new(reject::by_policy(session, reason)));
+            }
             wake_rules::apply(session, &revision, head)?;
             Ok(revision)
         }
@@ -187,6 +190,9 @@ fn find_rule<'t>(
     session.forwarded = session.forwarded || forwarded;
     let found = port.find(head, session.downstream.server_name(), Some(table))?;
     let (rule, prefix) = audience::narrow(session, port, head, found)?;
+    if session.forwarded {
+        session.activator.shared.trust().drop_claims(session.downstream.ip(), head);
+    }
     if let Some(log) = &mut session.log {
         log.field("route", rule.route.name.as_bytes());
     }

@@ -39,7 +39,7 @@ use http_proxy::body::quiet::Streams;
 use http_proxy::net::tls::upstream::UpstreamTls;
 use http_proxy::server::refusal::Refusal;
 use model::revision::{RevisionId, Timeouts};
-use model::service::{AdditionalPort, Dependency, OwnPort, Path, PodName, Protocol, ServiceSpec, ServiceView};
+use model::service::{AdditionalPort, Barred, Dependency, OwnPort, Path, PodName, Protocol, ServiceSpec, ServiceView};
 use parking_lot::{Mutex, RwLock};
 use policy::admission::admit::{Bounds, PodKey, Refused};
 use policy::admission::pick::Rule;
@@ -66,6 +66,9 @@ pub(crate) struct Revision {
     uses_passthrough: bool,
     is_paused: AtomicBool,
     passes_forwarded_for: AtomicBool,
+    /// Spares most requests the look at [`Revision::barred`].
+    bars_callers: AtomicBool,
+    barred: ArcSwapOption<Barred>,
     /// Whether the spec sets `quiet_after`.
     watches_streams: AtomicBool,
     /// The protocol of a [`plain`] upstream; `None` for a revision that Zeroscale scales.
@@ -172,6 +175,8 @@ impl Revision {
             uses_passthrough: readiness.as_ref().is_some_and(|readiness| readiness.settings.passthrough),
             is_paused: AtomicBool::new(false),
             passes_forwarded_for: AtomicBool::new(view.passes_forwarded_for),
+            bars_callers: AtomicBool::new(view.network.barred.is_some()),
+            barred: ArcSwapOption::new(view.network.barred.clone()),
             watches_streams: AtomicBool::new(false),
             streams: OnceLock::new(),
             is_quiet: AtomicBool::new(false),
@@ -202,6 +207,9 @@ impl Revision {
 
     /// Applies the platform's latest view.
     pub(crate) fn apply(&self, view: &Arc<ServiceView>) {
+        // Before any request can get one of the view's pods.
+        self.barred.store(view.network.barred.clone());
+        self.bars_callers.store(view.network.barred.is_some(), Ordering::Relaxed);
         self.update_state(view);
         self.watches_streams.store(view.spec.quiet_after.is_some(), Ordering::Relaxed);
         self.passes_forwarded_for.store(view.passes_forwarded_for, Ordering::Relaxed);
@@ -335,9 +343,8 @@ impl Revision {
 
     /// Returns the refusal for a request while pods cannot be started.
     pub(crate) fn start_failure(&self, client_is_owner: impl FnOnce() -> bool) -> Option<Refusal> {
-        // In a cluster, where revisions have their own ports, the cause is written for clients. Locally it names the
-        // app's command and output, which only the owner may see.
-        self.start_failures.refusal(|| self.port.is_some() || client_is_owner())
+        // The cause names the app's command and output, or its container and image.
+        self.start_failures.refusal(client_is_owner)
     }
 
     /// Returns why pods cannot be started.
@@ -385,6 +392,11 @@ impl Revision {
 
     pub(crate) fn is_paused(&self) -> bool {
         self.is_paused.load(Ordering::Relaxed)
+    }
+
+    #[inline]
+    pub(crate) fn barred(&self) -> Option<Arc<Barred>> {
+        if self.bars_callers.load(Ordering::Relaxed) { self.barred.load_full() } else { None }
     }
 
     pub(crate) fn passes_forwarded_for(&self) -> bool {

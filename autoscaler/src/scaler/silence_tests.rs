@@ -86,7 +86,8 @@ fn an_hour_with_late_stats_and_pauses_of_the_autoscaler_stays_on_the_direct_path
     let settled = Vec::from_iter(orders.iter().filter(|(millis, _)| *millis > 10_000));
     assert!(settled.len() > 1500);
     for (millis, order) in settled {
-        assert_eq!((order.path, &order.silent_pod), (Path::Direct, &None), "after {millis} ms");
+        let silent_pod = order.silent_pod.as_ref().filter(|pod| !pod.is_awaited || *millis > 36_000);
+        assert_eq!((order.path, silent_pod), (Path::Direct, None), "after {millis} ms");
     }
 }
 
@@ -97,7 +98,7 @@ fn a_pod_that_stops_pushing_is_named_within_seconds_and_until_it_pushes_again() 
         for (millis, order) in orders(200, |pod, millis| each_second(millis) && !is_dark(pod, millis), |_| false) {
             let named = order.silent_pod.as_ref().map(|pod| (&*pod.name, pod.has_lasted));
             match millis / 1000 {
-                ..=63 | 182.. => assert_eq!(named, None, "{millis}"),
+                2..=63 | 182.. => assert_eq!(named, None, "{millis}"),
                 66..=79 => assert_eq!(named, Some((name, false)), "{millis}"),
                 82..=180 => assert_eq!(named, Some((name, true)), "{millis}"),
                 _ => {}

@@ -2,7 +2,6 @@
 
 use criterion::{BatchSize, Criterion};
 use http::Method;
-use http_proxy::message::forwarded::RepeatedHost;
 use http_proxy::message::headers;
 use http_proxy::message::request::RequestHead;
 use http_proxy::message::trust::Trust;
@@ -41,7 +40,7 @@ pub(crate) fn run(criterion: &mut Criterion) {
     group.bench_function("to the app, 12", |bencher| {
         let there = |mut fields: RequestHead| {
             headers::receive(&mut fields, black_box(PEER), &trust);
-            headers::to_app(&mut fields, Compat::Better, RepeatedHost::Kept);
+            headers::to_app(&mut fields, Compat::Better);
             fields
         };
         bencher.iter_batched(|| request.clone(), there, BatchSize::SmallInput);

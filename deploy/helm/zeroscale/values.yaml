@@ -138,7 +138,7 @@ ingress:
   # New Ingresses without a class get the class zeroscale.
   defaultClass: false
   # Redirects to HTTPS on every host whose Ingress has a tls section, as ingress-nginx does.
-  httpsRedirect: false
+  httpsRedirect: true
   # Only the namespace of a host's oldest Ingress may have rules for it.
   reserveHosts: false
   # The type of the Service zeroscale-ingress. Clients outside the cluster need LoadBalancer or NodePort. Beside it
@@ -215,7 +215,7 @@ autoscaler:
 sidecar:
   # Names of Secrets that injected pods get, from their own namespace. If empty, image.pullSecrets applies.
   imagePullSecrets: []
-  # The sidecar's requests and limits, which are fitted to each namespace's LimitRanges and quotas.
+  # The sidecar's requests and limits. The CPU request rises to a tenth of the pod's, and all are fitted to the namespace.
   resources:
     requests: {cpu: 10m, memory: 16Mi}
     limits: {memory: 256Mi}
@@ -232,7 +232,7 @@ networkPolicy:
   # Opens the services' ports as ranges, since EKS keeps only 24 entries. Turn it off for a network plugin that
   # ignores endPort. Ranges are never used where kube-system runs Cilium, as under GKE Dataplane V2.
   portRanges: true
-  # NetworkPolicy peers that may call a service whose own policies name no callers. If empty, everybody may.
+  # NetworkPolicy peers that may call a service whose own policies name no callers. If empty, everybody may call one that has no policy.
   callers: []
   # Peers that may reach Ingresses and Gateways. If empty, everybody may.
   ingressClients: []

@@ -165,6 +165,7 @@ fn read_extensions(env: &mut Env, config: &mut Config) {
     config.last_resort = env.own("ZEROSCALE_DRAIN_LAST_RESORT", str::parse);
     config.name_peer = env.own("ZEROSCALE_FORWARDED_FOR", parse_forwarded_for).unwrap_or_default();
     config.app_fallbacks = env.own("ZEROSCALE_APP_FALLBACK_ADDRS", parse_ip_list).unwrap_or_default();
+    config.app_sources = env.own("ZEROSCALE_APP_SOURCE_ADDRS", parse_ip_list).unwrap_or_default();
     config.drain_secret = env.own("ZEROSCALE_DRAIN_SECRET", str::parse);
     config.peer_secret = env.own("ZEROSCALE_PEER_SECRET", str::parse);
 }

@@ -17,7 +17,7 @@ use http_proxy::message::name::{Name, Names};
 use http_proxy::message::request::RequestHead;
 use http_proxy::message::trust::Trust;
 use http_proxy::message::upgrade::decline_http2;
-use http_proxy::message::{headers, scrape};
+use http_proxy::message::{forwarded, headers, scrape};
 use http_proxy::protocol::h1::{Interim, OnUpgrade};
 use http_proxy::server::downstream::Downstream;
 use model::compat::Compat;
@@ -175,7 +175,10 @@ fn note_activator(downstream: &Downstream) {
 #[inline]
 fn rewrite_for_app(ctx: &RequestContext<'_>, peer: IpAddr, head: &mut RequestHead) {
     let Sidecar { config, settings, .. } = &**ctx.sidecar;
-    headers::to_app(head, config.compat, settings.repeated_host);
+    if settings.add_forwarded && head.has(headers::ORIGIN) {
+        forwarded::add(head, config.compat);
+    }
+    headers::to_app(head, config.compat);
     if !head.has_host() {
         head.address(config.app.to_string().as_bytes());
     }

@@ -2,7 +2,6 @@
 //! They are resolved once, at startup.
 
 use crate::config::Config;
-use http_proxy::message::forwarded::RepeatedHost;
 use model::compat::Compat;
 use std::time::Duration;
 
@@ -41,8 +40,8 @@ pub(crate) struct ProxySettings {
     pub(super) await_small_bodies: bool,
     /// Restart the idle timeout whenever more of the request's body arrives.
     pub(super) upload_resets_idle: bool,
-    /// Whether `Forwarded` gets a quoted `host` parameter that only repeats the `Host` header.
-    pub(super) repeated_host: RepeatedHost,
+    /// Build `Forwarded` from `X-Forwarded-*`. It lacks the port, and some apps prefer it to those headers.
+    pub(super) add_forwarded: bool,
     /// How long to wait for the app's `100 Continue`. Some apps never send one.
     pub(super) continue_timeout: Duration,
 }
@@ -68,7 +67,7 @@ impl ProxySettings {
             respond_to_malformed_http2: strict,
             await_small_bodies: !strict,
             upload_resets_idle: !strict,
-            repeated_host: if config.is_in_knative() { RepeatedHost::Kept } else { RepeatedHost::LeftOut },
+            add_forwarded: strict || config.is_in_knative(),
             continue_timeout: if strict { Duration::from_secs(1) } else { Duration::from_millis(5) },
         }
     }

@@ -25,19 +25,11 @@ async fn a_local_proxy_is_appended_to_x_forwarded_for_only_if_it_is_listed() {
 }
 
 #[tokio::test]
-async fn forwarded_has_no_host_that_needs_quotes_and_only_repeats_host() {
+async fn no_forwarded_header_is_made_up() {
     let instance = run("--trusted-proxies 127.0.0.1", ECHO).await;
-    for (host, named, expected) in [
-        ("a.example:8080", "a.example:8080", ""),
-        ("[::1]", "[::1]", ""),
-        ("a.example", "a.example", "host=a.example;"),
-        ("a.example", "b.example:8443", "host=\"b.example:8443\";"),
-    ] {
-        for general in ["", "", "te: trailers\r\n"] {
-            let forwarded = format!("x-forwarded-host: {named}\r\nx-forwarded-proto: http");
-            let request = format!("GET / HTTP/1.1\r\nhost: {host}\r\n{general}{forwarded}\r\n\r\n");
-            let head = String::from_utf8(h1::fetch(instance.address, request.as_bytes()).await.unwrap().body).unwrap();
-            assert!(head.contains(&format!("\r\nForwarded: for=127.0.0.1;{expected}proto=http\r\n")), "{head}");
-        }
-    }
+    let sent = "x-forwarded-host: b.example\r\nx-forwarded-port: 8443\r\nx-forwarded-for: 192.0.2.7";
+    let request = format!("GET / HTTP/1.1\r\nhost: a.example\r\n{sent}\r\n\r\n");
+    let head = String::from_utf8(h1::fetch(instance.address, request.as_bytes()).await.unwrap().body).unwrap();
+    let head = head.to_lowercase();
+    assert!(head.contains("x-forwarded-port: 8443") && !head.contains("\nforwarded:"), "{head}");
 }

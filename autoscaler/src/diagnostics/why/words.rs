@@ -95,6 +95,9 @@ impl<'a> Block<'a> {
         if let Some(since) = why.history_since {
             self.rows.add("history", &format!("since {}", self.time(since)));
         }
+        for advice in explanation.advice.iter().filter(|_| !self.is_local) {
+            self.rows.add("advice", advice);
+        }
         let outcome = match &why.decision {
             Some(decision) => self.outcome(decision),
             None => "no decision yet".to_owned(),

@@ -9,7 +9,7 @@ use crate::profile::Profile;
 use crate::revision::{Aggregation, Bounds, NO_LIMIT, RevisionId, ScaleSpec, Timeouts, WindowSpec};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -394,6 +394,8 @@ pub struct SilentPod {
     pub name: PodName,
     /// Whether the silence has lasted long enough to tell the service's owner.
     pub has_lasted: bool,
+    /// Its first stat may still come. That keeps a service from taking the direct path, but does not end it.
+    pub is_awaited: bool,
 }
 
 /// A pod's name, which is never reused.
@@ -409,11 +411,22 @@ pub struct Network {
     /// Whether a pod that passes an activator's probe takes requests before the platform marks it
     /// ready. False with an exec readiness probe or a startup probe, which the sidecar cannot see.
     pub trust_probe: bool,
+    /// Set if the activator must keep callers out.
+    pub barred: Option<Arc<Barred>>,
+}
+
+/// The callers that the activator keeps out, because nothing else does.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Barred {
+    /// The service has an access check that cannot be enforced.
+    Everybody,
+    /// These peers, on these activator ports.
+    Peers { peers: Arc<[IpAddr]>, ports: Vec<u16> },
 }
 
 impl Default for Network {
     fn default() -> Network {
-        Network { private_service: None, activators: BTreeSet::new(), trust_probe: true }
+        Network { private_service: None, activators: BTreeSet::new(), trust_probe: true, barred: None }
     }
 }
 

@@ -1,17 +1,15 @@
 //! What adoption would break: causes to refuse a Service, and causes for a warning. No I/O.
 
-use crate::inputs::Inputs;
+use crate::inputs::{Inputs, Network};
 use crate::objects::ServiceInfo;
 use crate::selection::Selection;
-use crate::{one_copy, sleep};
-use kube_api::names::GUARDS_ANNOTATION;
+use crate::{one_copy, risks, sleep};
 use kube_api::resource::Invalid;
 use kube_api::resource::condition::Reason;
 use kube_api::resource::spec::TargetRef;
 use kube_api::resource::status::{Binding, Status};
 use kube_api::vendors;
 use kube_api::vendors::row::Setting;
-use kube_ingress::annotations::own;
 use kube_watch::cluster::scaled::Scaled;
 
 /// A reason and a message.
@@ -31,7 +29,6 @@ pub fn warnings(inputs: &Inputs<'_>, next: &Status) -> Vec<Warning> {
         warnings.extend(foreign_manager(service).map(|invalid| (invalid.reason, invalid.problem)));
         warnings.extend(of_service(inputs.scaled, service));
     }
-    warnings.extend(inputs.services.idle_ports.iter().cloned());
     let name = inputs.scaled.route().map_or("", |route| &route.service);
     match inputs.services.selection {
         Selection::All | Selection::Ordinal(_) => {}
@@ -48,11 +45,6 @@ pub fn warnings(inputs: &Inputs<'_>, next: &Status) -> Vec<Warning> {
         let problem = "the last pod is kept but does not doze, because the chart value deletionCost.enabled is false";
         warnings.push((Reason::CannotDoze, problem.to_owned()));
     }
-    if inputs.services.is_shared {
-        warnings
-            .push((Reason::SharedService, format!("Service {name} also selects other pods, which get no requests")));
-    }
-    warnings.extend(misplaced_guards(inputs));
     for key in &inputs.scaled.ignored_annotations {
         warnings.push((Reason::AnnotationIgnored, format!("the annotation {key} has no effect")));
     }
@@ -60,9 +52,9 @@ pub fn warnings(inputs: &Inputs<'_>, next: &Status) -> Vec<Warning> {
     warnings.dedup();
     // The first warning names the condition's reason, and data matters most.
     let of_data = sleep::warnings(inputs).into_iter().chain(one_copy::warning(inputs));
-    let of_requests =
-        of_policies(inputs).chain(handshakes(inputs)).chain(inputs.services.doubtful_ports.iter().cloned());
-    of_data.chain(of_requests).chain(warnings).collect()
+    let of_requests = of_policies(inputs).chain(handshakes(inputs)).chain(inputs.services.warnings.iter().cloned());
+    let closed = inputs.misplaced_guards().map(|text| (Reason::RouteClosed, text));
+    closed.into_iter().chain(of_data).chain(of_requests).chain(warnings).collect()
 }
 
 /// What is done differently because of other objects.
@@ -73,7 +65,11 @@ pub fn adaptations(inputs: &Inputs<'_>) -> Vec<String> {
     let reader = if inputs.scaled.spec.endpoints.is_none() { cause(Setting::EndpointsLeadToActivators) } else { None };
     let endpoints = reader.map(|reader| format!("the Endpoints object leads to the activators, for {reader}"));
     let unnamed = cause(Setting::SlicesNameNoPods).map(|cause| format!("the EndpointSlices name no pods, for {cause}"));
-    [pinned, endpoints, unnamed].into_iter().flatten().collect()
+    let closed = inputs.network.access.admits_nobody.then(|| {
+        "a NetworkPolicy admits only the activators, so only Zeroscale's ingress can call it; add its callers"
+            .to_owned()
+    });
+    [pinned, closed, endpoints, unnamed].into_iter().flatten().collect()
 }
 
 /// Anybody who reaches the Service can send a handshake, so that never refuses it.
@@ -119,33 +115,11 @@ fn how_to_restart(inputs: &Inputs<'_>, target: &TargetRef) -> String {
     format!("`kubectl rollout restart {}/{}`", target.kind.to_ascii_lowercase(), target.name)
 }
 
-fn misplaced_guards(inputs: &Inputs<'_>) -> impl Iterator<Item = Warning> {
-    let own = inputs.scaled.has_guards.then(|| own::ignored_on("the ScaledService", GUARDS_ANNOTATION));
-    let of_services = inputs.services.bound.iter().filter_map(|service| {
-        Some(own::ignored_on(
-            format_args!("Service {}", service.info.name.name),
-            service.info.misplaced_guards.as_ref()?,
-        ))
-    });
-    own.into_iter().chain(of_services).map(|problem| (Reason::GuardsIgnored, problem.message))
-}
-
 fn of_policies(inputs: &Inputs<'_>) -> impl Iterator<Item = Warning> {
-    let access = &inputs.network.access;
-    let bypassed = "a NetworkPolicy restricts the callers, but the activators admit all of theirs; \
-                    set the chart values networkPolicy.enabled and networkPolicy.perService";
-    let egress = access.blocked_egress.as_ref().zip(inputs.scaled.route()).map(|(policy, route)| {
-        let name = &policy.name;
-        let port = route.activator_port;
-        format!("NetworkPolicy {name} lets its pods call this workload, but not the activators on port {port}")
-    });
-    let is_bypassed = access.is_restricted() && inputs.network.copies_policies == Ok(false);
-    let warnings = [
-        (Reason::PolicyBlocksActivators, access.blocked.clone()),
-        (Reason::PolicyBypassed, is_bypassed.then(|| bypassed.to_owned())),
-        (Reason::PolicyBlocksCallers, egress),
-    ];
-    warnings.into_iter().filter_map(|(reason, text)| Some((reason, text?)))
+    let Network { access, copies_policies, .. } = &inputs.network;
+    let blocked = access.blocked.clone().map(|text| (Reason::PolicyBlocksActivators, text));
+    let risks = risks::of_policies(access, *copies_policies != Ok(false));
+    blocked.into_iter().chain(risks::warnings(&inputs.scaled.spec, risks))
 }
 
 /// Returns the field or the annotation by which a Service prefers nearby endpoints.
@@ -160,16 +134,7 @@ fn topology_setting(service: &ServiceInfo) -> Option<&'static str> {
 
 fn of_service(scaled: &Scaled, service: &ServiceInfo) -> Vec<Warning> {
     let name = &service.name.name;
-    let spec = &service.spec;
     let mut warnings = Vec::new();
-    let policies = [
-        ("externalTrafficPolicy", &spec.external_traffic_policy),
-        ("internalTrafficPolicy", &spec.internal_traffic_policy),
-    ];
-    for (field, _) in policies.iter().filter(|(_, policy)| policy.as_deref() == Some("Local")) {
-        let problem = "so only nodes with an activator respond while the activators are in the path";
-        warnings.push((Reason::LocalTrafficPolicy, format!("Service {name} has {field}: Local, {problem}")));
-    }
     if let Some(setting) = topology_setting(service) {
         let problem = "which has no effect, so requests may cross zones";
         warnings.push((Reason::TopologyIgnored, format!("Service {name} has {setting}, {problem}")));

@@ -5,6 +5,7 @@
 use crate::checks::Warning;
 use crate::network::Access;
 use crate::objects::{EndpointsInfo, Manager, ServiceInfo, SliceInfo};
+use crate::other_ports::OtherWays;
 use crate::selection::Selection;
 use crate::stranded::is_replaceable;
 use crate::{members, one_copy, sleep};
@@ -17,6 +18,7 @@ use kube_api::resource::status::{AdoptedPods, ResolvedNeed, Status};
 use kube_api::vendors::Finding;
 use kube_api::vendors::row::Setting;
 use kube_api::workload::WorkloadInfo;
+use kube_ingress::annotations::own;
 use kube_watch::cluster::activators::Activators;
 use kube_watch::cluster::pod::PodInfo;
 use kube_watch::cluster::scaled::Scaled;
@@ -98,10 +100,9 @@ pub struct Services {
     pub selection: Selection,
     /// The main one also selects serving pods of another workload.
     pub is_shared: bool,
-    /// The warnings about ports that were taken over, but may not speak clear-text HTTP.
-    pub doubtful_ports: Vec<Warning>,
-    /// The warnings about ports and Services that lead to the pods too, but wake nothing.
-    pub idle_ports: Vec<Warning>,
+    /// About their risks, and about ports that were taken over but may not speak clear-text HTTP.
+    pub warnings: Vec<Warning>,
+    pub other_ways: Option<OtherWays>,
 }
 
 /// A Service, and the objects that route it.
@@ -152,6 +153,16 @@ impl Inputs<'_> {
     pub fn pins_path(&self) -> bool {
         self.network.access.pins_path
             || self.services.bound.iter().any(|service| service.cause_of(Setting::PinnedPath).is_some())
+    }
+
+    /// Says which annotation asks for guards where they are not read. No request is served then.
+    pub fn misplaced_guards(&self) -> Option<String> {
+        let of_service = |BoundService { info, .. }: &BoundService| {
+            Some(own::misplaced_on(format_args!("Service {}", info.name.name), info.misplaced_guards.as_ref()?))
+        };
+        let of_object = own::of_zeroscale(self.object.annotations()).filter(|_| self.scaled.route().is_some());
+        let of_object = of_object.map(|key| own::misplaced_on("the ScaledService", key));
+        Some(of_object.or_else(|| self.services.bound.iter().find_map(of_service))?.message)
     }
 
     pub fn is_stateful(&self) -> bool {

@@ -59,7 +59,7 @@ impl Entry for ServiceInfo {
         };
         ServiceInfo {
             name,
-            misplaced_guards: own::misplaced(annotations).map(Box::from),
+            misplaced_guards: own::of_zeroscale(annotations).map(Box::from),
             saved_selector: saved,
             is_of_argo_rollouts: annotations.contains_key("argo-rollouts.argoproj.io/managed-by-rollouts")
                 || meant.as_ref().is_some_and(|selector| selector.contains_key("rollouts-pod-template-hash")),

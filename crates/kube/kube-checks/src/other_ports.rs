@@ -1,67 +1,70 @@
-//! Ports that lead to the workload but wake nothing, and what their owner can do about it.
+//! Ways into the workload whose requests are not counted and wake nothing. They keep it awake.
 //!
-//! A warning advises `spec.additionalPorts` only for a port that would be accepted there.
+//! `spec.additionalPorts` is advised only for ports that would be accepted there.
 
-use crate::checks::Warning;
 use crate::context::Context;
 use crate::objects::ServiceInfo;
-use crate::{network, ports, protocols, refusals, routers};
+use crate::{network, ports, refusals, routers};
 use k8s_openapi::api::core::v1::ServicePort;
-use kube_api::resource::condition::Reason;
-use kube_api::resource::evidence::is_only_for_metrics;
+use kube_api::resource::evidence::is_for_operators;
 use kube_api::resource::spec::{ADDITIONAL_PORTS_MAX, PortRef, ServiceRef};
 use kube_api::resource::status::ScaledPort;
-use kube_api::{resource, vendors};
+use kube_api::vendors;
+use kube_api::workload::{WorkloadInfo, target_number};
 use kube_watch::cluster::scaled::Scaled;
 
-/// For the other ports of a Service that has been taken over.
-pub(crate) fn of_bound(context: &Context, scaled: &Scaled, service: &ServiceInfo) -> Option<Warning> {
-    let others = service.ports().filter(|port| ports::route_of(scaled, service, port).is_none());
-    let numbers: Vec<_> = others.map(|port| port.port.to_string()).collect();
-    if numbers.is_empty() || !may_sleep(scaled) {
+pub struct OtherWays {
+    /// Names them.
+    pub(crate) list: String,
+    /// One is a Service that has not been taken over.
+    pub(crate) has_other_service: bool,
+    /// The `additionalPorts` that would count them all, if there is such a list.
+    pub(crate) line: Option<String>,
+}
+
+/// `services` are all that select the pods.
+pub(crate) fn find<'a>(
+    context: &Context,
+    scaled: &Scaled,
+    services: impl Iterator<Item = &'a ServiceInfo>,
+    workload: Option<&WorkloadInfo>,
+) -> Option<OtherWays> {
+    let number = |target: &PortRef| target_number(workload, target).map_or_else(|| target.clone(), PortRef::Number);
+    let main = number(&scaled.route()?.port.target_port);
+    let mut ways = Vec::new();
+    for service in services.filter(|service| service.has_cluster_ip()) {
+        for port in service.ports().filter(|port| ports::route_of(scaled, service, port).is_none()) {
+            let is_main = number(&ScaledPort::from(port).target_port) == main;
+            if !is_for_operators(&service.name.name, port, is_main) {
+                ways.push((service, port));
+            }
+        }
+    }
+    ways.sort_by_key(|(service, port)| (&service.name, port.port));
+    let host_port = workload.and_then(|workload| workload.host_port);
+    let names = ways.iter().map(|(service, port)| format!("port {} of Service {}", port.port, service.name.name));
+    let names = Vec::from_iter(names.chain(host_port.map(|port| format!("the host port {port}"))));
+    (!names.is_empty()).then(|| OtherWays {
+        list: names.join(", "),
+        has_other_service: ways.iter().any(|(service, _)| !scaled.holds(service.key())),
+        line: line(context, scaled, &ways).filter(|_| host_port.is_none()),
+    })
+}
+
+fn line(context: &Context, scaled: &Scaled, ways: &[(&ServiceInfo, &ServicePort)]) -> Option<String> {
+    let fits = scaled.spec.additional_ports.len() + ways.len() <= ADDITIONAL_PORTS_MAX;
+    if !fits || !ways.iter().all(|(service, port)| is_acceptable(context, scaled, service, port)) {
         return None;
     }
-    let keep_pod = "set `scaling: {minScale: 1}`";
-    let remedy = match how_to_list(context, scaled, service) {
-        Some(listing) => format!("{listing}, or else {keep_pod}"),
-        None => format!("if they must always respond, {keep_pod}"),
-    };
-    let name = &service.name.name;
-    Some((Reason::OtherPort, format!("Service {name} has ports that wake nothing ({}); {remedy}", numbers.join(", "))))
+    let listed = scaled.wanted_ports.iter().skip(1).map(|ServiceRef { name, port }| match port {
+        Some(port) => format!("{{service: {name}, port: {port}}}"),
+        None => format!("{{service: {name}}}"),
+    });
+    let new = ways.iter().map(|(service, port)| format!("{{service: {}, port: {}}}", service.name.name, port.port));
+    Some(format!("`additionalPorts: [{}]`", Vec::from_iter(listed.chain(new)).join(", ")))
 }
 
-/// For a Service outside the binding that selects the pods too.
-pub(crate) fn of_other(context: &Context, scaled: &Scaled, service: &ServiceInfo) -> Option<Warning> {
-    let remedy = match how_to_list(context, scaled, service) {
-        Some(listing) => listing,
-        None if !may_sleep(scaled) => return None,
-        None if service.has_cluster_ip() => "if it must always respond, set `scaling: {minScale: 1}`".to_owned(),
-        None => "it is headless, so if others than these pods call it, set `scaling: {minScale: 1}`".to_owned(),
-    };
-    let problem = "also selects the pods, but wakes nothing and is not counted";
-    Some((Reason::OtherService, format!("Service {} {problem}; {remedy}", service.name.name)))
-}
-
-fn may_sleep(scaled: &Scaled) -> bool {
-    scaled.settings.revision.bounds.min_scale == 0
-}
-
-/// Returns `None` if none of the Service's ports can be added to `spec.additionalPorts`.
-fn how_to_list(context: &Context, scaled: &Scaled, service: &ServiceInfo) -> Option<String> {
-    let room = ADDITIONAL_PORTS_MAX.saturating_sub(scaled.spec.additional_ports.len());
-    let likely = resource::likely_http(&service.spec, |port| protocols::evidence(context, scaled, service, port));
-    // Scrapes of a listed port would keep the workload awake.
-    let is_wanted =
-        |port: &&ServicePort| ports::route_of(scaled, service, port).is_none() && !is_only_for_metrics(port);
-    let others = likely.into_iter().map(|(port, _)| port).filter(is_wanted);
-    let entry = |port: &ServicePort| format!("{{service: {}, port: {}}}", service.name.name, port.port);
-    let entries: Vec<_> =
-        others.filter(|port| is_acceptable(context, scaled, service, port)).take(room).map(entry).collect();
-    let proviso = "leave out any that does not speak clear-text HTTP";
-    (!entries.is_empty()).then(|| format!("add `additionalPorts: [{}]`, and {proviso}", entries.join(", ")))
-}
-
-/// Whether a further entry for this port would be accepted, and take no requests from other pods.
+/// Whether a further entry for this port would be accepted.
 fn is_acceptable(context: &Context, scaled: &Scaled, service: &ServiceInfo, port: &ServicePort) -> bool {
     let wanted = ServiceRef { name: service.name.name.to_string(), port: Some(PortRef::Number(port.port.into())) };
     let (_, refusals) = refusals::check_service(context, scaled, &wanted, scaled.wanted_ports.len());
@@ -73,8 +76,7 @@ fn is_acceptable(context: &Context, scaled: &Scaled, service: &ServiceInfo, port
         return true;
     }
     let pods = context.pods_behind(service);
-    let is_shared = pods.iter().any(|pod| pod.is_serving() && !scaled.owns(pod));
     let is_taken = context.cluster.holders(service.key()).next().is_some();
     let findings = routers::find(context, scaled, service, [&port].into_iter(), &pods);
-    !is_shared && !is_taken && vendors::conflicts(&findings).is_empty()
+    !is_taken && vendors::conflicts(&findings).is_empty()
 }

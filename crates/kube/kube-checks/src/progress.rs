@@ -1,6 +1,7 @@
 //! What the controller remembers of a service between passes.
 
 use k8s_openapi::jiff::Timestamp;
+use kube_api::resource::spec::PortRef;
 use kube_api::workload::Overruled;
 use kube_watch::cluster::pod::PodInfo;
 use model::service::Order;
@@ -36,8 +37,19 @@ pub struct Progress {
     pub lacking_since: Option<Timestamp>,
     /// Since when an app has served beside a sidecar that is not ready.
     pub stuck_since: Option<Instant>,
+    /// What running pods have said on the ports that are not taken over yet.
+    pub greetings: Vec<Greeting>,
     /// The UIDs of the pods that a dependency had at its last step to zero, and when that was.
     pub removed: Option<(Vec<String>, Instant)>,
+}
+
+/// What a pod speaks on one port.
+#[derive(Clone)]
+pub struct Greeting {
+    pub target: PortRef,
+    pub pod_uid: String,
+    /// Set unless it is clear-text HTTP.
+    pub other_protocol: Option<&'static str>,
 }
 
 /// The last change of the replicas by a person or another controller.

@@ -3,13 +3,18 @@
 use crate::checks::Warning;
 use crate::context::Context;
 use crate::objects::ServiceInfo;
+use crate::risks::CLEAR_HTTP;
 use k8s_openapi::api::core::v1::ServicePort;
 use kube_api::resource::condition::Reason;
 use kube_api::resource::evidence::{DECLARE_HTTP, Evidence};
-use kube_api::resource::spec::ServiceRef;
+use kube_api::resource::spec::{PortRef, ServiceRef};
+use kube_api::resource::status::ScaledPort;
 use kube_api::resource::{self, Invalid, Labels};
 use kube_api::vendors::router::Port;
+use kube_api::workload::target_number;
+use kube_watch::cluster::pod::PodInfo;
 use kube_watch::cluster::scaled::Scaled;
+use std::sync::Arc;
 
 /// The ends of the annotations by which ingress controllers and load balancers learn their upstream's protocol.
 const PROTOCOL_ANNOTATIONS: [&str; 3] = ["backend-protocol", "/service.serversscheme", "konghq.com/protocol"];
@@ -74,6 +79,43 @@ pub(crate) fn refusal(
         Evidence::Http | Evidence::None | Evidence::NamedTcp(_) => return None,
     };
     Some(Invalid::new(Reason::InvalidPort, "spec.service.port", problem))
+}
+
+/// Refuses a port on which a running pod has not spoken clear-text HTTP.
+pub(crate) fn refusal_by_greeting(
+    context: &Context,
+    scaled: &Scaled,
+    service: &ServiceInfo,
+    port: &ServicePort,
+) -> Option<Invalid> {
+    let target = ScaledPort::from(port).target_port;
+    let all = context.progress.lock();
+    let greeting = all.get(&scaled.name)?.greetings.iter().find(|greeting| greeting.target == target)?;
+    let protocol = greeting.other_protocol.filter(|_| !scaled.spec.acknowledges(CLEAR_HTTP))?;
+    let remedy = format!("if its callers speak clear-text HTTP, set {}", scaled.spec.acknowledging(CLEAR_HTTP));
+    let problem = format!("a pod has responded in {protocol} on {}; {ONLY_HTTP}; {remedy}", subject(service, port));
+    Some(Invalid::new(Reason::InvalidPort, "spec.service.port", problem))
+}
+
+/// Returns the app's ports that the spec would take over anew, each with a pod that can say what it speaks there.
+pub fn to_ask(context: &Context, scaled: &Scaled) -> Vec<(PortRef, Arc<PodInfo>)> {
+    let workload = context.caches.workload(&scaled.name, &scaled.spec.scale_target_ref);
+    let of_port = |wanted: &ServiceRef| {
+        let service = context.caches.service(&scaled.name, &wanted.name)?;
+        let target = resource::scaled_port(wanted, &service.spec, None, String::new).ok()?.target_port;
+        // The kubelet's probe has shown it already.
+        let number = target_number(workload.as_deref(), &target);
+        let is_probed =
+            workload.as_ref().zip(number).is_some_and(|(info, number)| info.probes.clear_ports.contains(&number));
+        if is_probed || scaled.routes().any(|route| route.port.target_port == target) {
+            return None;
+        }
+        // A mesh's proxy would respond in the app's place.
+        let pods = context.pods_behind(&service).into_iter().filter(|pod| pod.is_serving() && pod.mesh.is_none());
+        Some((target, pods.max_by_key(|pod| pod.created)?))
+    };
+    let is_asked = !scaled.deleting && !scaled.spec.acknowledges(CLEAR_HTTP);
+    scaled.wanted_ports.iter().filter(|_| is_asked).filter_map(of_port).collect()
 }
 
 /// For the ports that have been taken over. A binding that is older than its evidence stays.

@@ -3,7 +3,7 @@
 use crate::context::Context;
 use crate::inputs::{BoundService, Inputs, ListedActivators, Network, Pods, Services, Workload, selection};
 use crate::objects::ServiceInfo;
-use crate::{network, other_ports, protocols, routers, stranded};
+use crate::{network, other_ports, protocols, risks, routers, stranded};
 use k8s_openapi::jiff::Timestamp;
 use kube_api::cache::Key;
 use kube_api::name::Name;
@@ -125,14 +125,15 @@ fn services(context: &Context, scaled: &Scaled, workload: &Workload, pods: &Pods
     let mut others = caches.services_selecting(&scaled.name, labels.unwrap_or(&scaled.match_labels()));
     others.retain(|service| !names.is_empty() && !names.contains(&*service.name.name));
     let main = scaled.route().and_then(|route| caches.service(&scaled.name, &route.service));
-    let behind = main.map(|service| context.pods_behind(&service)).unwrap_or_default();
-    let other_ports = bound.iter().filter_map(|service| other_ports::of_bound(context, scaled, &service.info));
-    let other_services = others.iter().filter_map(|service| other_ports::of_other(context, scaled, service));
+    let infos = || bound.iter().map(|service| &*service.info);
+    let mut warnings = risks::warnings(&scaled.spec, infos().flat_map(|info| risks::of_service(context, scaled, info)));
+    warnings.extend(infos().flat_map(|info| protocols::warnings(context, scaled, info)));
+    let all = infos().chain(others.iter().map(Arc::as_ref));
     Services {
-        doubtful_ports: bound.iter().flat_map(|service| protocols::warnings(context, scaled, &service.info)).collect(),
-        idle_ports: other_ports.chain(other_services).collect(),
+        warnings,
+        is_shared: main.is_some_and(|service| risks::foreign_pod(context, scaled, &service).is_some()),
+        other_ways: other_ports::find(context, scaled, all, workload.info.as_deref()),
         selection: selection(scaled, &bound, workload, pods),
-        is_shared: behind.iter().any(|pod| pod.is_serving() && !scaled.owns(pod)),
         bound,
         unbound: unbound_services(context, scaled),
     }

@@ -3,7 +3,7 @@
 use crate::context::Context;
 use crate::objects::ServiceInfo;
 use crate::selection::Selection;
-use crate::{checks, network, protocols, routers, sleep};
+use crate::{checks, network, protocols, risks, routers, sleep};
 use kube_api::cache::Key;
 use kube_api::resource::condition::Reason;
 use kube_api::resource::spec::{SHARED_CLAIM, ServiceRef};
@@ -77,7 +77,8 @@ pub(crate) fn check_service(
         && !routes().any(|route| has_same_target(context, scaled, &route.port, port))
         && let Some(port) = resource::followed_port(port, &service.spec)
     {
-        causes.extend(protocols::refusal(wanted, &service, port, &judge(port)));
+        let by_manifest = protocols::refusal(wanted, &service, port, &judge(port));
+        causes.extend(by_manifest.or_else(|| protocols::refusal_by_greeting(context, scaled, &service, port)));
     }
     let is_main = scaled.spec.service_name() == Some(&wanted.name);
     // A conflict with another ScaledService is the more exact reason.
@@ -85,6 +86,11 @@ pub(crate) fn check_service(
     let conflicts = is_taken(service.key()) || is_taken(scaled.target_key(&scaled.spec.scale_target_ref));
     if (index == 0 || !is_main) && !conflicts {
         causes.extend(check_selector(context, scaled, &service, (is_main, routes().next().is_some())).err());
+    }
+    let is_first_port = scaled.wanted_ports[..index].iter().all(|other| other.name != wanted.name);
+    let is_mismatched = causes.iter().any(|cause| cause.reason == Reason::SelectorMismatch);
+    if routes().next().is_none() && is_first_port && !conflicts && !is_mismatched {
+        causes.extend(risks::refusals(&scaled.spec, risks::of_service(context, scaled, &service)));
     }
     (port, causes)
 }
@@ -112,7 +118,7 @@ fn check_needs(context: &Context, scaled: &Scaled) -> Vec<Invalid> {
 
 fn check_acknowledged(scaled: &Scaled) -> Option<Invalid> {
     let mut known = vendors::names();
-    known.extend(sleep::KINDS.map(|kind| kind.entry).into_iter().chain([SHARED_CLAIM]));
+    known.extend(sleep::KINDS.map(|kind| kind.entry).into_iter().chain([SHARED_CLAIM]).chain(risks::ENTRIES));
     let index = scaled.spec.acknowledge.iter().position(|name| !known.contains(name.as_str()))?;
     let problem = format!("must be one of {}", Vec::from_iter(known).join(", "));
     Some(Invalid::new(Reason::InvalidSpec, format!("spec.acknowledge[{index}]"), problem))
@@ -143,13 +149,15 @@ fn check_hpa(context: &Context, scaled: &Scaled) -> Option<Invalid> {
     Some(Invalid::new(Reason::TargetHasHPA, TARGET, problem))
 }
 
-fn check_policies(context: &Context, scaled: &Scaled, ports: &Ports) -> Option<Invalid> {
-    if scaled.route().is_some() {
-        return None;
-    }
-    let main = context.caches.service(&scaled.name, scaled.spec.service_name()?)?;
+fn check_policies(context: &Context, scaled: &Scaled, ports: &Ports) -> Vec<Invalid> {
+    let main = scaled.spec.service_name().and_then(|name| context.caches.service(&scaled.name, name));
+    let Some(main) = main.filter(|_| scaled.route().is_none()) else { return Vec::new() };
     let targets: Vec<_> = ports.iter().map(|(_, port)| &port.target_port).collect();
-    network::check(context, scaled, &main, &targets).err()
+    let access = network::before_binding(context, scaled, &main, &targets);
+    let mut causes = risks::refusals(&scaled.spec, risks::of_policies(&access, context.config.callers.is_some()));
+    let blocked = access.blocked.map(|problem| Invalid::new(Reason::PolicyBlocksActivators, "spec.service", problem));
+    causes.splice(..0, blocked);
+    causes
 }
 
 /// Refuses a Service that leads to other pods than those that the activators would choose.

@@ -2,7 +2,6 @@
 
 use crate::objects::ServiceInfo;
 use kube_api::resource::Labels;
-use kube_api::resource::spec::AppAddress;
 use kube_api::selector::selects;
 use kube_api::workload::WorkloadInfo;
 use kube_watch::cluster::pod::PodInfo;
@@ -52,20 +51,11 @@ impl Selection {
         if service.is_of_argo_rollouts {
             return Selection::All;
         }
-        let live = || pods.iter().filter(|pod| !pod.terminating);
-        let is_picked = |pod: &Arc<PodInfo>| service.selects(&pod.labels);
-        let selection = match workload {
+        match workload {
             Some(workload) => Selection::of(selector, &workload.labels, pods),
             // Without the template, the pods show which labels it has.
-            None if live().all(is_picked) => Selection::All,
+            None if pods.iter().all(|pod| pod.terminating || service.selects(&pod.labels)) => Selection::All,
             None => Selection::of(selector, &scaled.match_labels(), pods),
-        };
-        // Earlier releases ignored the selector, so their services may work with one that has never picked a pod.
-        let status = &scaled.status;
-        let was_ignored = status.app_address == Some(AppAddress::Loopback) && status.service_selector.is_none();
-        match selection {
-            Selection::Labelled if was_ignored && !live().any(is_picked) => Selection::None,
-            selection => selection,
         }
     }
 }

@@ -2,8 +2,10 @@
 
 use crate::checks::Warning;
 use crate::inputs::Inputs;
+use crate::other_ports::OtherWays;
 use kube_api::resource::condition::Reason;
 use kube_api::workload::{RolloutHold, WorkloadInfo};
+use std::borrow::Cow;
 
 pub const DELETES_CLAIMS: Kind = Kind::new(Reason::DeletesClaims, "deletes-claims", "its volume claims");
 pub const HELD_ROLLOUT: Kind = Kind::new(Reason::HeldRollout, "held-rollout", "its held rollout");
@@ -11,8 +13,9 @@ const ORDERED_MEMBERS: Kind = Kind::new(Reason::OrderedMembers, "ordered-members
 const EPHEMERAL_DATA: Kind = Kind::new(Reason::EphemeralData, "ephemeral-data", "its ephemeral volume");
 const HOST_PATH: Kind = Kind::new(Reason::HostPath, "host-path", "its hostPath volume");
 const POD_BACKUP: Kind = Kind::new(Reason::PodBackup, "pod-backup", "its backups");
-pub(crate) const KINDS: [Kind; 6] =
-    [DELETES_CLAIMS, HELD_ROLLOUT, ORDERED_MEMBERS, EPHEMERAL_DATA, HOST_PATH, POD_BACKUP];
+const OTHER_PORTS: Kind = Kind::new(Reason::OtherPort, "other-ports", "its other ports");
+pub(crate) const KINDS: [Kind; 7] =
+    [DELETES_CLAIMS, HELD_ROLLOUT, ORDERED_MEMBERS, EPHEMERAL_DATA, HOST_PATH, POD_BACKUP, OTHER_PORTS];
 
 pub struct Kind {
     reason: Reason,
@@ -34,7 +37,7 @@ struct Harm {
     /// What follows the workload's name.
     problem: String,
     /// The alternative to acknowledging it.
-    remedy: &'static str,
+    remedy: Cow<'static, str>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -99,9 +102,11 @@ pub(crate) fn warnings(inputs: &Inputs<'_>) -> Vec<Warning> {
 
 /// Those that are not acknowledged, the worst first.
 fn harms(inputs: &Inputs<'_>) -> Vec<Harm> {
-    let Some(workload) = &inputs.workload.info else { return Vec::new() };
-    let of_workload = [deleted_claims(workload), held_rollout(workload), ordered_members(inputs, workload)];
-    let all = of_workload.into_iter().flatten().chain(of_storage(workload)).chain(backup(workload));
+    let of_workload = inputs.workload.info.iter().flat_map(|workload| {
+        let of_spec = [deleted_claims(workload), held_rollout(workload), ordered_members(inputs, workload)];
+        of_spec.into_iter().flatten().chain(of_storage(workload)).chain(backup(workload))
+    });
+    let all = of_workload.chain(inputs.services.other_ways.as_ref().map(other_ways));
     all.filter(|harm| !inputs.scaled.spec.acknowledges(harm.kind.entry)).collect()
 }
 
@@ -110,7 +115,7 @@ fn deleted_claims(workload: &WorkloadInfo) -> Option<Harm> {
         kind: DELETES_CLAIMS,
         keeps: Keeps::EveryPod,
         problem: "deletes the volume claims of each pod that is scaled away".to_owned(),
-        remedy: "set persistentVolumeClaimRetentionPolicy.whenScaled to Retain",
+        remedy: "set persistentVolumeClaimRetentionPolicy.whenScaled to Retain".into(),
     })
 }
 
@@ -124,7 +129,7 @@ fn held_rollout(workload: &WorkloadInfo) -> Option<Harm> {
     };
     let keeps = if workload.has_outdated_pods && workload.zero.is_none() { Keeps::EveryPod } else { otherwise? };
     let problem = format!("has {state}, and a sleep would give all pods the newest template");
-    Some(Harm { kind: HELD_ROLLOUT, keeps, problem, remedy })
+    Some(Harm { kind: HELD_ROLLOUT, keeps, problem, remedy: remedy.into() })
 }
 
 fn ordered_members(inputs: &Inputs<'_>, workload: &WorkloadInfo) -> Option<Harm> {
@@ -132,7 +137,7 @@ fn ordered_members(inputs: &Inputs<'_>, workload: &WorkloadInfo) -> Option<Harm>
         kind: ORDERED_MEMBERS,
         keeps: Keeps::LastPod,
         problem: "starts each member once the one before is ready, and would never wake if that takes a quorum".into(),
-        remedy: "create it anew with podManagementPolicy: Parallel",
+        remedy: "create it anew with podManagementPolicy: Parallel".into(),
     })
 }
 
@@ -141,13 +146,13 @@ fn of_storage(workload: &WorkloadInfo) -> impl Iterator<Item = Harm> {
         kind: EPHEMERAL_DATA,
         keeps: Keeps::LastPod,
         problem: format!("would lose the data in its volume {volume} with its pod"),
-        remedy: "make that a persistent volume",
+        remedy: "make that a persistent volume".into(),
     });
     let on_node = workload.storage.host_volume.iter().map(|volume| Harm {
         kind: HOST_PATH,
         keeps: Keeps::LastPod,
         problem: format!("could wake on another node than that of its hostPath volume {volume}"),
-        remedy: "give it a nodeSelector for kubernetes.io/hostname",
+        remedy: "give it a nodeSelector for kubernetes.io/hostname".into(),
     });
     ephemeral.chain(on_node)
 }
@@ -157,6 +162,19 @@ fn backup(workload: &WorkloadInfo) -> Option<Harm> {
         kind: POD_BACKUP,
         keeps: Keeps::OnePod,
         problem: format!("has the annotation {key}, for a backup that skips a workload without pods"),
-        remedy: "back it up by volume snapshots",
+        remedy: "back it up by volume snapshots".into(),
     })
+}
+
+fn other_ways(OtherWays { list, has_other_service, line }: &OtherWays) -> Harm {
+    let reason = if *has_other_service { Reason::OtherService } else { Reason::OtherPort };
+    Harm {
+        kind: Kind { reason, ..OTHER_PORTS },
+        keeps: Keeps::OnePod,
+        problem: format!("is also reached at {list}, where requests wake nothing"),
+        remedy: match line {
+            Some(line) => format!("set {line} if all those speak clear-text HTTP").into(),
+            None => "remove what nobody calls".into(),
+        },
+    }
 }

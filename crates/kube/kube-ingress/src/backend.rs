@@ -101,15 +101,11 @@ impl BackendRef {
         (!is_handed_back).then(|| adoption.revision.clone())
     }
 
-    /// Warns of guards in the Service's annotations. Only `zeroscale up` reads them there, so in a cluster they have no
-    /// effect.
-    pub(super) fn misplaced_guards(&self, from: &Id, lookup: &Lookup<'_>) -> Option<Problem> {
-        if from.name.namespace != self.service.namespace {
-            return None;
-        }
+    /// Finds guards in the Service's annotations. Only `zeroscale up` reads them there.
+    pub(super) fn misplaced_guards(&self, lookup: &Lookup<'_>) -> Option<Problem> {
         let service = lookup.sources.services.get(&self.service)?;
         let key = service.misplaced_guards.as_ref()?;
-        Some(own::ignored_on(Kind::Service.id(&self.service), key))
+        Some(own::misplaced_on(Kind::Service.id(&self.service), key))
     }
 
     /// Returns the endpoints and their protocol. They are no part of a route, so a change of pods recompiles none.

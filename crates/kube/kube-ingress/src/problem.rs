@@ -43,17 +43,21 @@ pub enum Reason {
     ///
     /// Remedy: Create a Secret of the type `kubernetes.io/tls` with a supported key. See docs/reference/routes.md#tls.
     InvalidCertificateRef,
+    /// A rule's `sessionPersistence` has an unsupported or unknown field, so the rule is served without sessions.
+    ///
+    /// Remedy: Remove the field that the message names.
+    SessionIgnored,
 
     // Access checks
-    /// An access check cannot be enforced, so the route's requests get 503.
+    /// An access check cannot be enforced, so the route's requests get 503. That includes one on a backend's Service, and
+    /// one of ingress-nginx's on a Gateway API route, unless the route has an access check of its own.
     ///
     /// Remedy: Correct or remove the annotation that the message names. See
     /// docs/moving/ingress-nginx.md#what-fails-closed.
     RouteClosed,
-    /// An access check does not restrict access, because it stands on a Service or a Gateway, or is one of
-    /// ingress-nginx's on a Gateway API route. `zeroscale check` also reports those in ingress-nginx's ConfigMap.
+    /// `zeroscale check` has found an access check in ingress-nginx's ConfigMap, which Zeroscale does not read.
     ///
-    /// Remedy: Put `zeroscale.dev/guards` on the Ingress, HTTPRoute or GRPCRoute.
+    /// Remedy: Put the check on each Ingress.
     GuardsIgnored,
     /// `zeroscale check` has found another controller's policy for the object. Zeroscale does not read it.
     ///

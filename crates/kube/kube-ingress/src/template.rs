@@ -4,6 +4,7 @@ use crate::Translation;
 use crate::backend_ref::{BackendProtocol, Parsed};
 use crate::id::Id;
 use crate::sources::Lookup;
+use routes::guards::Guards;
 use routes::rule::{Route, Rule};
 use routes::{Backend, Filters, Target};
 use std::sync::Arc;
@@ -79,6 +80,16 @@ impl Template {
         for (rule_index, rule) in self.rules().iter().enumerate() {
             for (backend_index, (field, service)) in references.by_ref().take(rule.backends.len()).enumerate() {
                 let target = resolve_backend(field, service, from, lookup, into);
+                let usable = service.as_ref().ok().filter(|_| target != Target::Unresolved);
+                // A chart may put its Ingress's annotations on all its objects.
+                if !rule.controls_access()
+                    && let Some(problem) = usable.and_then(|service| service.misplaced_guards(lookup))
+                {
+                    Arc::make_mut(&mut route).rules[rule_index].guards = Some(Guards::closed());
+                    if !into.invalid.contains(&problem) {
+                        into.invalid.push(problem);
+                    }
+                }
                 if target != rule.backends[backend_index].target {
                     Arc::make_mut(&mut route).rules[rule_index].backends[backend_index].target = target;
                 }
@@ -96,11 +107,8 @@ fn resolve_backend(
     into: &mut Translation,
 ) -> Target {
     let target = service.clone().and_then(|service| service.resolve(from, lookup));
-    if let Ok(service) = service {
-        into.warnings.extend(service.misplaced_guards(from, lookup));
-        if let Ok(Target::Upstream(_)) = target {
-            into.served.upstreams.push(service.clone());
-        }
+    if let (Ok(service), Ok(Target::Upstream(_))) = (service, &target) {
+        into.served.upstreams.push(service.clone());
     }
     if let Err(problem) = &target {
         into.unresolved.push(problem.clone().at(field));

@@ -18,6 +18,7 @@ pub mod cluster;
 pub mod doze;
 pub mod holds;
 pub mod knative;
+pub mod node;
 pub mod publish;
 pub mod routing;
 pub mod signals;

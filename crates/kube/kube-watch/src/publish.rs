@@ -4,6 +4,7 @@
 use crate::announce::Announcements;
 use crate::cluster::Cluster;
 use crate::holds;
+use crate::node::OwnNode;
 use crate::signals::Sources;
 use crate::startup::Startup;
 use crate::view::{self, Inputs};
@@ -31,7 +32,7 @@ const RECHECK: Duration = Duration::from_secs(1);
 /// Who reads the snapshots.
 pub enum Reader {
     /// An activator, with the announcements that it has received.
-    Activator(Arc<Announcements>),
+    Activator(Arc<Announcements>, OwnNode),
     /// An autoscaler, whose signals follow the same services.
     Autoscaler(Arc<Sources>),
 }
@@ -102,7 +103,7 @@ impl Publisher {
             sources.update(&name, scaled.as_deref());
         }
         let Some(scaled) = scaled.as_ref().filter(|scaled| match self.reader {
-            Reader::Activator(_) => scaled.route().is_some(),
+            Reader::Activator(..) => scaled.route().is_some(),
             Reader::Autoscaler(_) => scaled.status.binding.is_some(),
         }) else {
             if self.snapshot.revisions.contains_key(&name) {
@@ -114,7 +115,7 @@ impl Publisher {
         pods.sort_by_key(|pod| pod.created);
         let startup = Startup::of(&self.cluster, scaled, &pods, |_, _| false);
         let hold = match self.reader {
-            Reader::Activator(_) => None,
+            Reader::Activator(..) => None,
             Reader::Autoscaler(_) => {
                 holds::of(&self.cluster, scaled, |other| self.snapshot.revisions.contains_key(other), Timestamp::now())
             }
@@ -129,7 +130,7 @@ impl Publisher {
         let paused = scaled.is_paused_at_zero(&pods);
         let start_failure = match self.reader {
             _ if startup.failure.is_some() => startup.failure,
-            Reader::Activator(_) => view::rejection(scaled, &pods, stall),
+            Reader::Activator(..) => view::rejection(scaled, &pods, stall),
             Reader::Autoscaler(_) => view::diagnosis(scaled, &pods, stall),
         };
         pods.retain(|pod| matches!(self.reader, Reader::Autoscaler(_)) || scaled.routes_to(pod));
@@ -139,21 +140,24 @@ impl Publisher {
             pods: &pods,
             activators: &activators,
             announced: &|pod| match &self.reader {
-                Reader::Activator(announcements) => announcements.address_of(&pod.uid),
+                Reader::Activator(announcements, _) => announcements.address_of(&pod.uid),
                 Reader::Autoscaler(_) => None,
             },
             start_failure,
             paused,
             needs: match self.reader {
-                Reader::Activator(_) => Arc::default(),
+                Reader::Activator(..) => Arc::default(),
                 Reader::Autoscaler(_) => links.needs.clone(),
             },
             held_by: hold.map(|hold| hold.by),
-            probes: matches!(self.reader, Reader::Activator(_)),
+            probes: matches!(self.reader, Reader::Activator(..)),
         };
         let is_same_object = |old: &&ServiceView| old.port.as_ref().is_some_and(|port| port.uid == scaled.uid);
         let old = self.snapshot.revisions.get(&name).map(Arc::as_ref).filter(is_same_object);
-        let view = inputs.view(old, clock::now());
+        let mut view = inputs.view(old, clock::now());
+        if let Reader::Activator(_, node) = &self.reader {
+            view.network.barred = node.barred(scaled, &pods).map(Arc::new);
+        }
         if old != Some(&view) {
             Arc::make_mut(&mut self.snapshot).revisions.insert(name, Arc::new(view));
         }

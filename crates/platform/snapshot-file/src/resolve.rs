@@ -151,7 +151,7 @@ fn network(revision: &schema::Revision, faults: &mut Faults) -> Network {
         faults.add("privateService: its port is 0".to_owned());
     }
     let trust_probe = revision.trust_probe.unwrap_or(true);
-    Network { private_service, activators, trust_probe }
+    Network { private_service, activators, trust_probe, barred: None }
 }
 
 fn spec(revision: &schema::Revision, id: &RevisionId, defaults: &Given, faults: &mut Faults) -> ServiceSpec {

@@ -12,7 +12,7 @@
 {{- $env = mergeOverwrite $env (dict
   "ZEROSCALE_KUBERNETES_INGRESS" "true"
   "ZEROSCALE_INGRESS_RESERVE_HOSTS" (dig "reserveHosts" false .Values.ingress | toString)
-  "ZEROSCALE_INGRESS_HTTPS_REDIRECT" (dig "httpsRedirect" false .Values.ingress | toString)
+  "ZEROSCALE_INGRESS_HTTPS_REDIRECT" (dig "httpsRedirect" true .Values.ingress | toString)
   "ZEROSCALE_ACCESS_LOG" (toString .Values.ingress.accessLog)
   "ZEROSCALE_TRUSTED_PROXIES" (join "," .Values.ingress.trustedProxies | default "0.0.0.0/32")
   "ZEROSCALE_TRUSTED_CALLERS" (concat .Values.trustedRanges (.Values.ingress.trustedProxies | default list) | join ",")
@@ -36,6 +36,8 @@
           {{- include "zeroscale.container" $this | nindent 10 }}
           env:
             {{- include "zeroscale.env" (list .Values.activator.env $env) | nindent 12 }}
+            - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+            - {name: HOST_IPS, valueFrom: {fieldRef: {fieldPath: status.hostIPs}}}
           ports:
             - {name: announce, containerPort: 8082}
             - {name: metrics, containerPort: 9090}

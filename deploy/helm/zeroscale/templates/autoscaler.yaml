@@ -41,7 +41,7 @@
 {{- end -}}
 {{- if .Values.ingress.enabled -}}
 {{- $_ := set $env "ZEROSCALE_KUBERNETES_INGRESS" "true" -}}
-{{- $_ := set $env "ZEROSCALE_INGRESS_HTTPS_REDIRECT" (dig "httpsRedirect" false .Values.ingress | toString) -}}
+{{- $_ := set $env "ZEROSCALE_INGRESS_HTTPS_REDIRECT" (dig "httpsRedirect" true .Values.ingress | toString) -}}
 {{- $_ := set $env "ZEROSCALE_INGRESS_RESERVE_HOSTS" (dig "reserveHosts" false .Values.ingress | toString) -}}
 {{- end -}}
 {{- $tlsSecret := and .Values.keda.enabled .Values.keda.tls.secretName -}}
@@ -84,6 +84,8 @@
             httpGet: {path: /healthz, port: metrics}
             periodSeconds: 2
             timeoutSeconds: 3
+            # A replica that hangs leaves the webhook's Service before a pod's last call.
+            failureThreshold: 2
           livenessProbe:
             httpGet: {path: /livez, port: metrics}
             timeoutSeconds: 5

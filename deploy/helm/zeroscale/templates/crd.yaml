@@ -99,8 +99,8 @@ spec:
                 type: object
               appAddress:
                 description: |-
-                  Where the sidecar connects to the app. With loopback, the app sees every request come from 127.0.0.1.
-                  Default: status.appAddress.
+                  Where the sidecar connects to the app: with pod, from and to the pod's address, and with loopback, from and to
+                  127.0.0.1. The app may then take every caller for a local one. Default: from the pod's address to 127.0.0.6.
                 enum:
                 - pod
                 - loopback
@@ -876,7 +876,9 @@ spec:
                 - createdUntil
                 type: object
               appAddress:
-                description: "The default of spec.appAddress: pod, or loopback if a release without that field has managed the object."
+                description: >-
+                  Always pod. Without it, a rollback would make loopback the default of
+                  spec.appAddress.
                 enum:
                 - pod
                 - loopback
@@ -968,6 +970,11 @@ spec:
                 type: object
               clientAffinity:
                 description: "Set if a Service has sessionAffinity: ClientIP, which the activators then carry out."
+                type: boolean
+              closed:
+                description: >-
+                  Set while the object or its Service has guards, which only a route can enforce.
+                  All requests get 503.
                 type: boolean
               conditions:
                 default: []
@@ -1134,6 +1141,38 @@ spec:
                   triggers cannot reach them or the pods.
                 items:
                   type: string
+                type: array
+              restrictedPorts:
+                description: >-
+                  The activator ports whose callers a NetworkPolicy restricts. An activator
+                  refuses its own node there.
+                items:
+                  properties:
+                    activatorPort:
+                      description: Its number.
+                      format: int32
+                      maximum: 65535.0
+                      minimum: 1.0
+                      type: integer
+                    ranges:
+                      description: The addresses that the policies admit.
+                      items:
+                        properties:
+                          cidr:
+                            description: As in a NetworkPolicy's ipBlock.
+                            type: string
+                          except:
+                            description: The parts of it that are left out.
+                            items:
+                              type: string
+                            type: array
+                        required:
+                        - cidr
+                        type: object
+                      type: array
+                  required:
+                  - activatorPort
+                  type: object
                 type: array
               serviceSelector:
                 additionalProperties:

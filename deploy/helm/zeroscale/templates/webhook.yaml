@@ -30,11 +30,19 @@ kind: MutatingWebhookConfiguration
     # AKS would rewrite the namespaceSelectors, and each upgrade with Helm 4 would conflict with that.
     admissions.enforcer/disabled: "true"
 webhooks:
-  - name: pods.zeroscale.dev
-    {{- include "zeroscale.webhook" . }}
-    {{- include "zeroscale.injectedNamespaces" (get $added "pods.zeroscale.dev") }}
+  # The API server calls a webhook once. If that call meets an autoscaler that hangs, the next entries try again.
+  {{- range $index, $name := list "pods.zeroscale.dev" "pods-2.zeroscale.dev" "pods-3.zeroscale.dev" }}
+  - name: {{ $name }}
+    {{- include "zeroscale.webhook" $ }}
+    {{- include "zeroscale.injectedNamespaces" (get $added $name) }}
+    {{- if $index }}
+    matchConditions:
+      - name: not-injected
+        expression: '!("zeroscale.dev/injected" in object.metadata.?annotations.orValue({}))'
+    {{- end }}
     rules:
       - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [CREATE], scope: Namespaced}
+  {{- end }}
   - name: services.zeroscale.dev
     {{- include "zeroscale.webhook" . }}
     objectSelector:

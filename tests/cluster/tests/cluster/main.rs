@@ -8,6 +8,7 @@
 mod knative;
 mod services {
     mod adoption;
+    mod callers;
     mod chart;
     mod edits;
     mod fallback;

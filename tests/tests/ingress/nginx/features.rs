@@ -25,6 +25,9 @@ fn ingress(name: &str, annotations: &[(&str, &str)]) -> Value {
     })
 }
 
+/// The Ingresses here have a `tls` section, and are called in clear text.
+const SERVING_HTTP: Options = Options { redirects_to_https: false, reserves_hosts: false };
+
 async fn get(connection: &mut h1::Conn, url: &str, headers: &[(&str, &str)]) -> Response {
     connection.send(encode(&format!("GET {url}"), headers).as_bytes()).await.unwrap();
     Response::from(connection.response().await.unwrap())
@@ -33,7 +36,7 @@ async fn get(connection: &mut h1::Conn, url: &str, headers: &[(&str, &str)]) -> 
 #[tokio::test]
 async fn only_an_acme_challenge_escapes_the_redirect() {
     let ours = Ours::start().await;
-    let options = Options { redirects_to_https: true, ..Options::default() };
+    let options = Options::default();
     let connection = &mut ours.serve_objects(&[ingress("web", &[])], options, |_| ours.apps.clone()).await;
     assert_eq!(get(connection, "web/login?a=b", &[]).await.header("location"), "https://web/login?a=b");
     for (token, status) in [("aB-9_", 200), ("../../login", 308), ("%2e%2e/%2e%2e/login", 308), ("a?page=login", 308)] {
@@ -48,7 +51,7 @@ async fn only_an_acme_challenge_escapes_the_redirect() {
 #[tokio::test]
 async fn a_request_that_matches_no_path_is_redirected_like_the_others() {
     let ours = Ours::start().await;
-    let options = Options { redirects_to_https: true, ..Options::default() };
+    let options = Options::default();
     for (annotation, status) in
         [(("use-regex", "true"), 308), (("force-ssl-redirect", "true"), 308), (("ssl-redirect", "false"), 404)]
     {
@@ -107,7 +110,7 @@ async fn tls_to_a_backend_shares_no_connection_with_clear_text() {
         let app = app_with_optional_tls(version).await;
         // A login has a pool of its own.
         for headers in [&[][..], &[("authorization", "NTLM abc")]] {
-            let connection = &mut ours.serve_objects(&objects, Options::default(), |_| vec![app]).await;
+            let connection = &mut ours.serve_objects(&objects, SERVING_HTTP, |_| vec![app]).await;
             for url in ["clear/", "tls/", "tls/", "clear/", "tls/close", "tls/"] {
                 assert_eq!(get(connection, url, headers).await.body, url.split('/').next().unwrap(), "{version:?}");
             }
@@ -131,12 +134,12 @@ async fn a_cookie_keeps_its_client_at_one_pod_while_others_come_and_go() {
     let ours = Ours::start().await;
     let annotations = [("affinity", "cookie"), ("session-cookie-name", "route"), ("session-cookie-expires", "60")];
     let mut objects = vec![ingress("web", &annotations)];
-    let connection = &mut ours.serve_objects(&objects, Options::default(), |_| vec![ours.apps[0]]).await;
+    let connection = &mut ours.serve_objects(&objects, SERVING_HTTP, |_| vec![ours.apps[0]]).await;
     let first = get(connection, "web/", &[]).await;
     let (cookie, attributes) = first.header("set-cookie").split_once("; ").unwrap();
     assert_eq!(attributes, "Path=/; Max-Age=60; HttpOnly");
 
-    ours.serve_objects(&objects, Options::default(), |_| ours.apps.clone()).await;
+    ours.serve_objects(&objects, SERVING_HTTP, |_| ours.apps.clone()).await;
     assert_eq!(apps_reached(connection, ("cookie", cookie)).await, ["i0"]);
     // The app or ingress-nginx has set this one, so it is neither removed nor replaced.
     let foreign = ("cookie", "route=1735689600.1.2|abc");
@@ -147,11 +150,11 @@ async fn a_cookie_keeps_its_client_at_one_pod_while_others_come_and_go() {
     objects[1]["spec"]["rules"][0]["host"] = json!("web");
     let metadata = json!({"name": "new", "labels": {"kubernetes.io/service-name": "new"}});
     objects.push(json!({"kind": "EndpointSlice", "metadata": metadata, "ports": [{"port": 80}], "endpoints": [{"addresses": ["192.0.2.1"]}]}));
-    ours.serve_objects(&objects, Options::default(), |service| vec![ours.apps[usize::from(service == "new")]]).await;
+    ours.serve_objects(&objects, SERVING_HTTP, |service| vec![ours.apps[usize::from(service == "new")]]).await;
     assert_eq!(apps_reached(connection, ("cookie", cookie)).await, ["i0"]);
     assert_eq!(apps_reached(connection, foreign).await, ["i0", "i1"]);
 
-    ours.serve_objects(&objects[..1], Options::default(), |_| ours.apps[1..].to_vec()).await;
+    ours.serve_objects(&objects[..1], SERVING_HTTP, |_| ours.apps[1..].to_vec()).await;
     let moved = get(connection, "web/", &[("cookie", cookie)]).await;
     let (new_cookie, _) = moved.header("set-cookie").split_once("; ").unwrap();
     assert_eq!(apps_reached(connection, ("cookie", new_cookie)).await, [moved.seen("app")]);
@@ -165,7 +168,7 @@ async fn services_that_share_a_cookie_each_keep_their_pod() {
     objects[1]["spec"]["rules"][0]["host"] = json!("web");
     objects[1]["spec"]["rules"][0]["http"]["paths"][0]["path"] = json!("/api");
     let pods = |service: &str| if service == "api" { ours.apps[..1].to_vec() } else { ours.apps[1..].to_vec() };
-    let connection = &mut ours.serve_objects(&objects, Options::default(), pods).await;
+    let connection = &mut ours.serve_objects(&objects, SERVING_HTTP, pods).await;
 
     let first = get(connection, "web/", &[]).await;
     let (cookie, _) = first.header("set-cookie").split_once("; ").unwrap();
@@ -178,7 +181,7 @@ async fn services_that_share_a_cookie_each_keep_their_pod() {
 #[tokio::test]
 async fn a_routes_header_carries_the_tag_although_the_app_issues_no_id() {
     let ours = Ours::start().await;
-    ours.serve_objects(&[ingress("web", &[])], Options::default(), |_| ours.apps.clone()).await;
+    ours.serve_objects(&[ingress("web", &[])], SERVING_HTTP, |_| ours.apps.clone()).await;
     let mut config = Arc::unwrap_or_clone(ours.routes.borrow().clone());
     let port = Arc::make_mut(config.ports.values_mut().next().unwrap());
     let (_, route) = &mut port.listeners[0].routes[0];
@@ -228,7 +231,7 @@ async fn snippets_change_headers_as_in_a_real_nginx() {
         return tests::skip("nginx is not installed");
     };
     let ours = Ours::start().await;
-    let to_ours = &mut ours.serve_objects(&objects, Options::default(), |_| vec![app]).await;
+    let to_ours = &mut ours.serve_objects(&objects, SERVING_HTTP, |_| vec![app]).await;
     let to_nginx = &mut h1::Conn::open(nginx).await.unwrap();
     let observe = async |connection: &mut h1::Conn, url: &str| {
         let response = get(connection, url, &[("x-in", "client")]).await;
@@ -246,7 +249,7 @@ async fn a_public_page_gets_the_routes_cookie() {
     let ours = Ours::start().await;
     let app = dual::app(|_| async { dual::Reply::ok("").with("cache-control", "public, max-age=60") }).await;
     let objects = [ingress("web", &[("affinity", "cookie")])];
-    let connection = &mut ours.serve_objects(&objects, Options::default(), |_| vec![app]).await;
+    let connection = &mut ours.serve_objects(&objects, SERVING_HTTP, |_| vec![app]).await;
     assert!(get(connection, "web/", &[]).await.header("set-cookie").starts_with("INGRESSCOOKIE="));
 }
 
@@ -269,7 +272,7 @@ async fn a_snippets_headers_are_on_our_own_responses_but_make_no_error_cacheable
     ] {
         let mut web = ingress("web", &[annotation, ("configuration-snippet", snippet)]);
         web["spec"]["tls"].take();
-        let connection = &mut ours.serve_objects(&[web], Options::default(), |_| Vec::new()).await;
+        let connection = &mut ours.serve_objects(&[web], SERVING_HTTP, |_| Vec::new()).await;
         let response = get(connection, "web/", &[]).await;
         let headers = ["x-a", "x-b", "x-c"].map(|name| response.header(name));
         assert_eq!((response.status, headers), (status, ["1", "2", of_success]), "{annotation:?}");
@@ -281,12 +284,10 @@ async fn a_snippets_headers_are_on_our_own_responses_but_make_no_error_cacheable
 #[tokio::test]
 async fn a_snippet_can_reduce_x_forwarded_for_to_the_client() {
     let ours = Ours::trusting(Trust { proxies: Ranges::loopback(), ..Trust::nobody() }).await;
-    for (value, expected) in
-        [("$remote_addr", "192.0.2.7"), ("$proxy_add_x_forwarded_for", "10.0.0.5, 192.0.2.7, 127.0.0.1")]
-    {
+    for (value, expected) in [("$remote_addr", "192.0.2.7"), ("$proxy_add_x_forwarded_for", "192.0.2.7, 127.0.0.1")] {
         let snippet = format!("proxy_set_header X-Forwarded-For {value};");
         let objects = [ingress("web", &[("configuration-snippet", &snippet)])];
-        let connection = &mut ours.serve_objects(&objects, Options::default(), |_| vec![ours.apps[0]]).await;
+        let connection = &mut ours.serve_objects(&objects, SERVING_HTTP, |_| vec![ours.apps[0]]).await;
         // The second request finds a pooled connection.
         for _ in 0..2 {
             let response = get(connection, "web/", &[("x-forwarded-for", "10.0.0.5, 192.0.2.7")]).await;

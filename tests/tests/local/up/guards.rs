@@ -128,7 +128,11 @@ fn check_takes_a_folder_and_a_typed_list_and_recognizes_templates() {
     save("apps/list.json", &list);
     save("values.yaml", "ingress:\n  enabled: true\n");
     for name in ["", "apps/list.json"] {
-        for (flags, part) in [(&[][..], "RedirectDiffers"), (&["--https-redirect"], "web: served as written")] {
+        for (flags, part) in [
+            (&["--https-redirect=false"][..], "RedirectDiffers"),
+            (&["--https-redirect"], "web: served as written"),
+            (&[], "web: served as written"),
+        ] {
             let (code, text) = check(name, flags);
             assert!(code == 0 && text.contains(part), "{text}");
         }

@@ -3,7 +3,7 @@
 use super::{Injection, Injector, Secrets, resources};
 use crate::resource::evidence::Evidence;
 use crate::resource::spec::{PortRef, Spec};
-use crate::resource::status::{ScaledPort, Status};
+use crate::resource::status::ScaledPort;
 use crate::resource::{self, Invalid, Settings};
 use crate::workload::storage::Storage;
 use crate::workload::{self};
@@ -91,9 +91,7 @@ fn inject_target(
     injector: &Injector,
 ) -> Result<(), String> {
     let spec: Spec = spec_of(scaled)?;
-    let status: Option<Status> =
-        serde_path_to_error::deserialize(&scaled["status"]).map_err(|error| format!("status.{error}"))?;
-    let settings = Settings::new(&spec, &status.unwrap_or_default());
+    let settings = Settings::new(&spec);
     if let Some(invalid) = Invalid::joined(&settings.invalid) {
         return Err(invalid.to_string());
     }

@@ -72,7 +72,11 @@ impl Default for Injector {
 /// so a pod with another summary is outdated.
 pub fn summary(service: &str, settings: &Settings, port: &ScaledPort) -> String {
     let values: Vec<_> = service_env(service, settings, port).into_iter().map(|(_, value)| value).collect();
-    let address = if settings.app_address == AppAddress::Pod { ",pod" } else { "" };
+    let address = match settings.app_address {
+        None => ",any",
+        Some(AppAddress::Pod) => ",pod",
+        Some(AppAddress::Loopback) => "",
+    };
     format!("{},{}{address}", values.join(","), port.target_port)
 }
 
@@ -194,8 +198,8 @@ impl Injector {
         let announce = self.announce && app_probes.is_some();
         let probes = match settings.app_address {
             // The sidecar checks the port while it looks for the app's address.
-            AppAddress::Pod => app_probes.unwrap_or_default().into(),
-            AppAddress::Loopback => probes::with_port_check(app_probes.unwrap_or_default(), app_port),
+            None | Some(AppAddress::Pod) => app_probes.unwrap_or_default().into(),
+            Some(AppAddress::Loopback) => probes::with_port_check(app_probes.unwrap_or_default(), app_port),
         };
         let mut values = BTreeMap::from([
             ("SERVING_SERVICE", settings.revision.service.to_string()),
@@ -221,7 +225,8 @@ impl Injector {
             ("ZEROSCALE_STATS_ADDR", address(names::AUTOSCALER, names::STATS_PORT)),
         ]);
         values.extend(announce.then(|| ("ZEROSCALE_ANNOUNCE_ADDR", address(names::ACTIVATOR, names::ANNOUNCE_PORT))));
-        if settings.app_address == AppAddress::Pod {
+        values.extend(settings.app_address.is_none().then(|| ("ZEROSCALE_APP_SOURCE_ADDRS", "$(POD_IPS)".to_owned())));
+        if settings.app_address != Some(AppAddress::Loopback) {
             values.insert("ZEROSCALE_APP_ADDR", "$(SERVING_POD_IP)".to_owned());
             values.insert("ZEROSCALE_APP_FALLBACK_ADDRS", "$(POD_IPS),127.0.0.1,::1".to_owned());
         }

@@ -26,6 +26,9 @@ const RESOURCES: [Resource; 2] = [
     Resource { name: "memory", usual: [16 * MIB, 256 * MIB], least: [MIB, 24 * MIB] },
 ];
 const KINDS: [&str; 2] = ["requests", "limits"];
+/// The sidecar requests at least this part of its pod's CPU. A request is also a weight, by which a busy app on a full
+/// node would starve the sidecar that all its requests pass.
+const CPU_DIVISOR: i64 = 10;
 
 #[derive(Debug, PartialEq)]
 pub struct LimitRangeInfo(Key, Vec<LimitRangeItem>);
@@ -115,10 +118,18 @@ pub fn fit(
             ratio.is_some() || items().any(|item| amount(&item.max, name).or(amount(&item.default, name)).is_some());
         let has_rule = has_limit_rule || min > 0 || items().any(|item| amount(&item.default_request, name).is_some());
         let shared = KINDS.map(|kind| given(&pod["resources"][kind][name]));
+        // The API server fills in a missing request with the limit, but a template lacks that.
+        let weight = |container: &&Value| KINDS.iter().find_map(|kind| given(&container["resources"][kind][name]));
+        let of_apps = containers.iter().filter_map(weight).fold(0, i64::saturating_add);
+        let share = Some(of_apps / CPU_DIVISOR).filter(|share| name == "cpu" && *share > usual[0]);
         if shared.iter().any(Option::is_some) && !has_rule {
             // The containers share the pod's amount, which is also what a quota counts.
             for kind in KINDS {
                 fitted.get_mut(kind).and_then(Value::as_object_mut).map(|list| list.remove(name));
+            }
+            let room = shared[0].or(shared[1]).unwrap_or(0).saturating_sub(of_apps);
+            if let Some(share) = share.filter(|_| room > 0) {
+                fitted["requests"][name] = text(name, share.min(room)).into();
             }
             continue;
         }
@@ -144,7 +155,7 @@ pub fn fit(
         let limit = limit.map(|limit| limit.max(min).min(limit_room));
         let by_ratio =
             limit.zip(ratio).map_or(0, |(limit, ratio)| limit.saturating_mul(1000).saturating_add(ratio - 1) / ratio);
-        let request = before[0].or((has_rule || quota_on_requests).then_some(usual[0]));
+        let request = before[0].or((has_rule || quota_on_requests).then_some(usual[0])).max(share);
         let request =
             request.map(|request| request.max(min).max(by_ratio).min(request_room).min(limit.unwrap_or(i64::MAX)));
         for (((kind, after), before), least) in KINDS.iter().zip([request, limit]).zip(before).zip(least) {
@@ -207,14 +218,25 @@ mod tests {
     }
 
     #[test]
+    fn the_cpu_request_is_a_tenth_of_the_pods_and_at_least_the_charts() {
+        let of = |resources: &[Value]| {
+            let pod = json!({"containers": Value::from_iter(resources.iter().map(|it| json!({"resources": it})))});
+            fit(&crate::inject::Injector::default().resources, (&pod, 1), &[], &[]).unwrap()["requests"]["cpu"].take()
+        };
+        assert_eq!(of(&[json!({})]), "10m");
+        assert_eq!(of(&[json!({"requests": {"cpu": "50m"}, "limits": {"cpu": "4"}})]), "10m");
+        assert_eq!(of(&[json!({"requests": {"cpu": "1"}}), json!({"limits": {"cpu": "500m"}})]), "150m");
+    }
+
+    #[test]
     fn limit_ranges_are_met() {
         for (item, expected) in [
-            (json!({"type": "PersistentVolumeClaim", "max": {"storage": "1Gi"}}), "10m 16Mi - 256Mi"),
-            (json!({"type": "Container", "default": {"cpu": "2"}}), "10m 16Mi 200m 256Mi"),
+            (json!({"type": "PersistentVolumeClaim", "max": {"storage": "1Gi"}}), "50m 16Mi - 256Mi"),
+            (json!({"type": "Container", "default": {"cpu": "2"}}), "50m 16Mi 200m 256Mi"),
             (json!({"type": "Container", "min": {"cpu": "100m", "memory": "300Mi"}}), "100m 300Mi - 300Mi"),
-            (json!({"type": "Container", "max": {"cpu": "100m", "memory": "64Mi"}}), "10m 16Mi 100m 64Mi"),
+            (json!({"type": "Container", "max": {"cpu": "100m", "memory": "64Mi"}}), "50m 16Mi 100m 64Mi"),
             (json!({"type": "Container", "maxLimitRequestRatio": {"cpu": "3", "memory": "1"}}), "67m 256Mi 200m 256Mi"),
-            (json!({"type": "Pod", "max": {"cpu": "600m", "memory": "1Gi"}}), "10m 16Mi 100m 256Mi"),
+            (json!({"type": "Pod", "max": {"cpu": "600m", "memory": "1Gi"}}), "50m 16Mi 100m 256Mi"),
         ] {
             assert_eq!(fitted(json!([item]), json!({})).as_deref(), Ok(expected), "{item}");
         }
@@ -225,28 +247,29 @@ mod tests {
     #[test]
     fn quotas_get_their_limits_and_keep_room_for_the_app() {
         let quota = |hard, used| fitted(json!([]), json!({"spec": {"hard": hard}, "status": {"used": used}}));
-        assert_eq!(quota(json!({"limits.cpu": "4"}), json!({})).unwrap(), "10m 16Mi 200m 256Mi");
+        assert_eq!(quota(json!({"limits.cpu": "4"}), json!({})).unwrap(), "50m 16Mi 200m 256Mi");
         assert_eq!(quota(json!({"cpu": "505m", "pods": "1"}), json!({})).unwrap(), "5m 16Mi - 256Mi");
         let memory = |used| quota(json!({"limits.memory": "1Gi"}), json!({"limits.memory": used}));
-        assert_eq!(memory("448Mi").unwrap(), "10m 16Mi - 64Mi");
+        assert_eq!(memory("448Mi").unwrap(), "50m 16Mi - 64Mi");
         assert!(memory("500Mi").unwrap_err().ends_with("limits.memory"));
         let shared = |pods, hard| fitted_among(pods, json!([]), json!({"spec": {"hard": {"limits.memory": hard}}}));
-        assert_eq!(shared(3, "1728Mi").unwrap(), "10m 16Mi - 64Mi");
-        assert_eq!(shared(2, "1728Mi").unwrap(), "10m 16Mi - 96Mi", "one more pod fits in a rollout");
+        assert_eq!(shared(3, "1728Mi").unwrap(), "50m 16Mi - 64Mi");
+        assert_eq!(shared(2, "1728Mi").unwrap(), "50m 16Mi - 96Mi", "one more pod fits in a rollout");
         assert!(shared(2, "1Gi").is_err());
         let scoped = json!({"spec": {"hard": {"limits.cpu": "0"}, "scopes": ["Terminating"]}});
-        assert_eq!(fitted(json!([]), scoped).unwrap(), "10m 16Mi 200m 256Mi");
+        assert_eq!(fitted(json!([]), scoped).unwrap(), "50m 16Mi 200m 256Mi");
     }
 
     #[test]
     fn the_sidecar_stays_within_the_pods_own_resources() {
         let within = |shared, range| fitted_within(shared, 1, range, json!({}));
-        assert_eq!(within(json!({"limits": {"memory": "128Mi"}}), json!([])).unwrap(), "10m - - -");
+        assert_eq!(within(json!({"limits": {"memory": "128Mi"}}), json!([])).unwrap(), "50m - - -");
         assert_eq!(within(json!({"requests": {"cpu": "500m"}}), json!([])).unwrap(), "- 16Mi - 256Mi");
+        assert_eq!(within(json!({"requests": {"cpu": "1"}}), json!([])).unwrap(), "50m 16Mi - 256Mi");
         // The namespace would give its default to a container without an amount.
         let defaults = || json!([{"type": "Container", "default": {"memory": "1Gi"}}]);
         let memory = |request| json!({"requests": {"memory": request}, "limits": {"memory": "128Mi"}});
-        assert_eq!(within(memory("520Mi"), defaults()).unwrap(), "10m 8Mi - 128Mi");
+        assert_eq!(within(memory("520Mi"), defaults()).unwrap(), "50m 8Mi - 128Mi");
         assert!(within(memory("512Mi"), defaults()).unwrap_err().ends_with("requests.memory"));
     }
 

@@ -109,6 +109,29 @@ pub enum Reason {
     /// Remedy: Add the rule from the message, and keep the rules for your callers. See
     /// docs/kubernetes/security.md#networkpolicies.
     PolicyBlocksActivators,
+    /// An egress policy lets pods call the workload, but not the activators.
+    ///
+    /// Remedy: Add the rule from the message, or acknowledge `blocked-callers`. See
+    /// docs/kubernetes/security.md#egress-rules.
+    PolicyBlocksCallers,
+    /// The workload's NetworkPolicy would not be copied, so the activators would admit callers that it denies.
+    ///
+    /// Remedy: Turn on the chart values `networkPolicy.enabled` and `networkPolicy.perService`, or acknowledge
+    /// `policy-bypassed`.
+    PolicyBypassed,
+    /// The Service has a traffic policy of `Local`. While the activators are in the path, only their nodes would
+    /// respond, and the app would not see its clients' addresses.
+    ///
+    /// Remedy: Use the policy `Cluster`, or acknowledge `local-traffic-policy`.
+    LocalTrafficPolicy,
+    /// The Service also selects the pods of another workload, which would get no requests.
+    ///
+    /// Remedy: Narrow the selector, or acknowledge `shared-service`.
+    SharedService,
+    /// The Service has `publishNotReadyAddresses`, but only ready pods would get requests.
+    ///
+    /// Remedy: Remove the field, or acknowledge `not-ready-addresses`.
+    NotReadyAddresses,
     /// A cloud load balancer sends to the pods, and `acknowledge` does not name its vendor.
     ///
     /// Remedy: Apply the vendor's remedy, and then add the vendor to `acknowledge`. See
@@ -266,36 +289,15 @@ pub enum Reason {
     NarrowSelector,
     /// The last pod is kept but does not doze, because the chart value `deletionCost.enabled` is `false`.
     CannotDoze,
-    /// The Service also selects the pods of another workload, which get no requests.
-    SharedService,
-    /// Another Service selects the same pods. Its requests are not counted, and wake nothing.
-    ///
-    /// Remedy: Add the entries from the message to `additionalPorts`. If it has none, as for a headless Service, set
-    /// `scaling.minScale` where callers need that Service.
-    OtherService,
-    /// The Service has another port. Its requests are not counted, and wake nothing.
-    ///
-    /// Remedy: Add the entries from the message to `additionalPorts`, or set `scaling.minScale`.
-    OtherPort,
     /// An activator has received a TLS handshake for the service within the last 10 minutes. Such callers fail. A port
     /// scanner causes the warning too.
     ///
     /// Remedy: If the app speaks TLS on that port, name another port, or delete the ScaledService.
     TLSHandshakes,
-    /// The ScaledService or its Service has an annotation for guards, which only routes can have.
-    GuardsIgnored,
-    /// The workload's NetworkPolicy is not copied, so the activators admit callers that it denies.
+    /// The ScaledService or its Service has an annotation for guards, which only routes can have. All requests get 503.
     ///
-    /// Remedy: Turn on the chart values `networkPolicy.enabled` and `networkPolicy.perService`.
-    PolicyBypassed,
-    /// An egress policy lets pods call the workload, but not the activators.
-    ///
-    /// Remedy: Allow the activators too. See docs/kubernetes/security.md#egress-rules.
-    PolicyBlocksCallers,
-    /// The Service has a traffic policy of `Local`. While the activators are in the path, only their nodes respond.
-    ///
-    /// Remedy: Use the policy `Cluster`.
-    LocalTrafficPolicy,
+    /// Remedy: Move the annotation to the Ingress or the route.
+    RouteClosed,
     /// The Service prefers nearby endpoints, by `trafficDistribution` or a topology annotation. Zeroscale's endpoints
     /// have no hints, so requests cross zones, which clouds may bill.
     ///
@@ -361,6 +363,15 @@ pub enum Reason {
     ///
     /// Remedy: Back up by volume snapshots, or acknowledge `pod-backup`.
     PodBackup,
+    /// Another Service selects the same pods. Its requests are not counted, and wake nothing.
+    ///
+    /// Remedy: Set the `additionalPorts` from the message, or acknowledge `other-ports`. See
+    /// docs/kubernetes/adopt.md#further-ports-and-services.
+    OtherService,
+    /// The Service has another port, or the pods have a host port. Its requests are not counted, and wake nothing.
+    ///
+    /// Remedy: The same as for `OtherService`.
+    OtherPort,
 
     // Paused
     /// True: the replicas are held or left alone. It is also a reason of `Active`, at zero.

@@ -18,6 +18,8 @@ const OTHER_NUMBERS: [i32; 21] = [
 ];
 /// The words that may stand beside `metrics` in the name of a port that only scrapers call.
 const BESIDE_METRICS: &str = "metrics http https tcp prometheus prom exporter jmx port";
+/// Words in the names of ports and Services that the app's users do not call.
+const OF_OPERATORS: &str = "metric metrics prom prometheus monitor monitoring telemetry stats health healthz exporter";
 
 /// How the owner overrules a port's name or number.
 pub const DECLARE_HTTP: &str = "give the Service's port `appProtocol: http`, or `appProtocol: grpc` for gRPC";
@@ -104,8 +106,16 @@ pub(super) fn is_for_metrics(port: &ServicePort) -> bool {
 }
 
 /// Loki and Tempo serve their API on `http-metrics` too.
-pub fn is_only_for_metrics(port: &ServicePort) -> bool {
+pub(super) fn is_only_for_metrics(port: &ServicePort) -> bool {
     is_for_metrics(port) && !is_named_http(port)
+}
+
+/// Whether only scrapers and health checks seem to call this port of the Service. `is_main` says whether it leads to the
+/// app's main port.
+pub fn is_for_operators(service: &str, port: &ServicePort, is_main: bool) -> bool {
+    let is_by_service = service.rsplit_once('-').is_some_and(|(_, last)| is_among(last, OF_OPERATORS));
+    let is_by_port = port.name.as_ref().is_some_and(|name| has(name, OF_OPERATORS));
+    is_by_service || (is_by_port && !(is_main && is_named_http(port)))
 }
 
 pub(super) fn is_named_http(port: &ServicePort) -> bool {

@@ -21,7 +21,7 @@ mod tests;
 pub use metric::thousandths;
 pub use pause::Pause;
 pub use port::{
-    followed_port, how_to_choose, how_to_choose_entry, is_encrypted, likely_http, protocol, protocol_named, scaled_port,
+    followed_port, how_to_choose, how_to_choose_entry, is_encrypted, protocol, protocol_named, scaled_port,
 };
 pub use settings::Settings;
 pub use signals::Signals;

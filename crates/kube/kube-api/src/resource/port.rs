@@ -103,7 +103,7 @@ pub fn how_to_choose_entry(name: &str, service: &ServiceSpec, judge: impl Fn(&Se
 }
 
 /// The ports that a remedy may name, the most likely main port first.
-pub fn likely_http(service: &ServiceSpec, judge: impl Fn(&ServicePort) -> Evidence) -> Vec<(&ServicePort, Evidence)> {
+fn likely_http(service: &ServiceSpec, judge: impl Fn(&ServicePort) -> Evidence) -> Vec<(&ServicePort, Evidence)> {
     let mut ports: Vec<_> = tcp_ports(service).map(|port| (port, judge(port))).collect();
     // A port named https may lead to an app that speaks both, whose TLS callers would then fail.
     ports.retain(|(port, evidence)| !matches!(evidence, Evidence::Other { .. }) && !evidence::is_named_tls(port));

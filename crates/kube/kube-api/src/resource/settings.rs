@@ -2,7 +2,6 @@
 
 use super::condition::Reason;
 use super::spec::{AppAddress, ForwardedFor, Metric, Spec};
-use super::status::Status;
 use super::{Invalid, Signals};
 use crate::inject::resources;
 use model::compat::Compat;
@@ -22,7 +21,7 @@ pub struct Settings {
     pub rules: Option<Arc<ServiceRules>>,
     /// `None` for a service that scales on requests alone.
     pub signals: Result<Option<Arc<Signals>>, Invalid>,
-    pub(crate) app_address: AppAddress,
+    pub(crate) app_address: Option<AppAddress>,
     pub forwarded_for: ForwardedFor,
     /// `None` for the installation's, or if they are invalid.
     pub sidecar_resources: Option<Value>,
@@ -31,8 +30,7 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// `status` decides the default of `appAddress`.
-    pub fn new(spec: &Spec, status: &Status) -> Settings {
+    pub fn new(spec: &Spec) -> Settings {
         let workload = spec.scale_target_ref.name.as_str();
         let (mut revision, problems) =
             given(spec).resolve(spec.service_name().unwrap_or(workload), Platform::Kubernetes);
@@ -97,7 +95,7 @@ impl Settings {
         let rules = (rules != ServiceRules::default()).then(|| Arc::new(rules));
         let signals = Signals::new(spec).map(|signals| signals.map(Arc::new));
         invalid.extend(signals.as_ref().err().cloned());
-        let app_address = spec.app_address.unwrap_or(status.default_app_address());
+        let app_address = spec.app_address;
         let forwarded_for = spec.forwarded_for.unwrap_or(ForwardedFor::Pass);
         Settings { revision, rules, signals, app_address, forwarded_for, sidecar_resources, invalid }
     }
@@ -119,7 +117,7 @@ impl Spec {
     /// # Errors
     /// Names the first invalid field.
     pub fn resolve(&self) -> Result<ServiceSpec, String> {
-        let settings = Settings::new(self, &Status::default());
+        let settings = Settings::new(self);
         match settings.invalid.first() {
             Some(invalid) => Err(invalid.to_string()),
             None => Ok(settings.revision),

@@ -114,8 +114,8 @@ pub struct Spec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = ADDITIONAL_PORTS_MAX))]
     pub additional_ports: Vec<AdditionalPort>,
-    /// Where the sidecar connects to the app. With loopback, the app sees every request come from 127.0.0.1.
-    /// Default: status.appAddress.
+    /// Where the sidecar connects to the app: with pod, from and to the pod's address, and with loopback, from and to
+    /// 127.0.0.1. The app may then take every caller for a local one. Default: from the pod's address to 127.0.0.6.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) app_address: Option<AppAddress>,
     /// With pass, the app gets a trusted caller's X-Forwarded-For unchanged, or else the caller's address. With append,

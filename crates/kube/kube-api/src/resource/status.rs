@@ -38,7 +38,7 @@ pub struct Status {
     /// What spec.additionalPorts resolved to.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub additional_routes: Vec<Route>,
-    /// The default of spec.appAddress: pod, or loopback if a release without that field has managed the object.
+    /// Always pod. Without it, a rollback would make loopback the default of spec.appAddress.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub app_address: Option<AppAddress>,
     /// The edition of the spec's defaults. An object with less than 3 is from before release 0.8, and not migrated yet.
@@ -98,6 +98,12 @@ pub struct Status {
     /// triggers cannot reach them or the pods.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub restricted_addresses: Vec<String>,
+    /// The activator ports whose callers a NetworkPolicy restricts. An activator refuses its own node there.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub restricted_ports: Vec<RestrictedPort>,
+    /// Set while the object or its Service has guards, which only a route can enforce. All requests get 503.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub closed: bool,
     /// Set while a workload with needs must run whatever its load, for example to try a new template.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub kept_awake: bool,
@@ -119,11 +125,6 @@ impl Status {
         let Status { defaults, app_address, members, .. } = self;
         Status { uid, defaults, app_address, members, ..Status::default() }
     }
-
-    pub fn default_app_address(&self) -> AppAddress {
-        // Releases that knew only loopback have left a binding without the field.
-        self.app_address.unwrap_or(if self.binding.is_some() { AppAddress::Loopback } else { AppAddress::Pod })
-    }
 }
 
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -133,6 +134,26 @@ pub struct ResolvedNeed {
     /// Whether the workload waits for it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub ready: bool,
+}
+
+#[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RestrictedPort {
+    /// Its number.
+    #[schemars(with = "i32", range(min = 1, max = 65_535))]
+    pub activator_port: u16,
+    /// The addresses that the policies admit.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ranges: Vec<AddressRange>,
+}
+
+#[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AddressRange {
+    /// As in a NetworkPolicy's ipBlock.
+    pub cidr: String,
+    /// The parts of it that are left out.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub except: Vec<String>,
 }
 
 /// Where the Service's EndpointSlices point.

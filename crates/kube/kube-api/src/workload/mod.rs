@@ -46,6 +46,8 @@ pub struct WorkloadInfo {
     pub labels: Labels,
     /// The template's named ports.
     pub ports: BTreeMap<String, i64>,
+    /// A port of the node that leads to the pods.
+    pub host_port: Option<i64>,
     pub probes: Probes,
     pub pod_facts: PodFacts,
     pub rollout: Rollout,
@@ -150,8 +152,11 @@ impl Entry for WorkloadInfo {
         let controller = object.owner_references().iter().find(|owner| owner.controller == Some(true));
         let last_applied = object.annotations().get(LAST_APPLIED_ANNOTATION);
         let probes = Probes::of(&spec["template"]["spec"]);
+        let use_host_network = spec["template"]["spec"]["hostNetwork"] == true;
+        let host_port = if use_host_network { "containerPort" } else { "hostPort" };
         let info = WorkloadInfo {
             name,
+            host_port: ports.clone().find_map(|port| port[host_port].as_i64().filter(|number| *number > 0)),
             ports: ports
                 .filter_map(|port| Some((port["name"].as_str()?.to_owned(), port["containerPort"].as_i64()?)))
                 .collect(),
@@ -168,7 +173,7 @@ impl Entry for WorkloadInfo {
             pod_facts: PodFacts {
                 marks: Marks { labels: labels.clone(), annotations },
                 meshes: containers().filter_map(|container| vendors::mesh_of(container["name"].as_str()?)).collect(),
-                use_host_network: spec["template"]["spec"]["hostNetwork"] == true,
+                use_host_network,
             },
             labels,
             starts_in_order: probes.has_readiness && spec["podManagementPolicy"] != "Parallel",

@@ -9,7 +9,7 @@ use std::time::Duration;
 #[derive(Debug, Default, PartialEq)]
 pub struct Probes {
     /// The ports that get an HTTP or gRPC probe in clear text.
-    pub(crate) clear_ports: BTreeSet<i64>,
+    pub clear_ports: BTreeSet<i64>,
     /// The ports that get an HTTPS probe.
     pub(crate) tls_ports: BTreeSet<i64>,
     /// The least time from the start of a pod until it is ready, by its probes' `initialDelaySeconds`.

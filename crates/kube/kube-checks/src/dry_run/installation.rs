@@ -36,6 +36,12 @@ impl Installation {
     pub(super) fn config(&self) -> Config {
         let mut env = self.env();
         let compat: Compat = env.own("ZEROSCALE_COMPAT", str::parse).unwrap_or_default();
-        Config::read(&mut env, compat)
+        let config = Config::read(&mut env, compat);
+        // The chart copies NetworkPolicies by default.
+        if self.deployment(names::AUTOSCALER).is_none() {
+            Config { callers: Some(Vec::new()), ..config }
+        } else {
+            config
+        }
     }
 }

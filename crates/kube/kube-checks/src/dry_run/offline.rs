@@ -3,7 +3,6 @@
 use super::Report;
 use super::files::Files;
 use kube_api::resource::spec::ScaledService;
-use kube_api::resource::status::Status;
 use kube_api::resource::{Invalid, Settings};
 use serde_json::{Value, json};
 
@@ -33,6 +32,6 @@ fn validate(service: &ScaledService) -> Result<(), String> {
     if service.metadata.name.is_none() {
         return Err("metadata.name: is required".to_owned());
     }
-    let settings = Settings::new(&service.spec, &Status::default());
+    let settings = Settings::new(&service.spec);
     Invalid::joined(&settings.invalid).map_or(Ok(()), |invalid| Err(invalid.to_string()))
 }

@@ -2,13 +2,13 @@
 
 use super::labels_of;
 use super::rules::{self, PolicyInfo, Rule, Subject, selects};
+use crate::risks::{NODE_CALLERS, POLICY_BYPASSED};
 use k8s_openapi::api::networking::v1::NetworkPolicyPeer as Peer;
-use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube_api::inject::ports::first_free;
-use kube_api::name::Name;
-use kube_api::names::{SERVICE_PORTS, SIDECAR_PORT, SIDECAR_PORT_NAME, STATS_PORT};
+use kube_api::names::{SIDECAR_PORT, SIDECAR_PORT_NAME, STATS_PORT};
 use kube_api::resource::spec::PortRef;
-use kube_api::resource::status::PodTraits;
+use kube_api::resource::status::{AddressRange, PodTraits, RestrictedPort, Route};
+use kube_watch::cluster::scaled::Scaled;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,8 +26,10 @@ pub struct Access {
     pub blocked_sidecar: Option<ClosedPorts>,
     /// The direct path would block a caller, or leave its requests uncounted.
     pub pins_path: bool,
-    /// A policy that lets its pods call the workload, but not the activators.
-    pub(crate) blocked_egress: Option<Name>,
+    /// The policies admit the activators and no caller.
+    pub(crate) admits_nobody: bool,
+    /// Which policy lets its pods call the workload but not the activators, and the rule to add.
+    pub(crate) blocked_egress: Option<String>,
     pub last_pod: Option<PodTraits>,
     /// Only a pod can show which policies apply.
     pub needs_pod: bool,
@@ -36,6 +38,18 @@ pub struct Access {
 impl Access {
     pub fn is_restricted(&self) -> bool {
         self.callers.iter().any(Option::is_some)
+    }
+
+    /// For `status.restrictedPorts`.
+    pub fn restricted_ports(&self, scaled: &Scaled) -> Vec<RestrictedPort> {
+        let port = |(route, callers): (&Route, &Peers)| {
+            let blocks = callers.as_ref()?.iter().filter_map(|peer| peer.ip_block.clone());
+            let ranges =
+                blocks.map(|block| AddressRange { cidr: block.cidr, except: block.except.unwrap_or_default() });
+            Some(RestrictedPort { activator_port: route.activator_port, ranges: ranges.collect() })
+        };
+        let is_open = [NODE_CALLERS, POLICY_BYPASSED].iter().any(|entry| scaled.spec.acknowledges(entry));
+        scaled.routes().zip(&self.callers).filter(|_| !is_open).filter_map(port).collect()
     }
 }
 
@@ -61,6 +75,8 @@ pub(super) struct Workload<'a> {
     pub(super) wants_sidecar: bool,
     /// Whether new pods get one, which also takes the namespace's label.
     pub(super) gets_sidecar: bool,
+    /// A policy that admits only the activators leaves the choice of callers to the installation.
+    pub(super) may_delegate: bool,
     /// The app's port for each route. A sidecar serves the first.
     pub(super) targets: &'a [&'a PortRef],
 }
@@ -130,36 +146,36 @@ fn of_callers(
                 )
             };
             let all = peers_at(&[ports.app, ports.sidecar]);
-            // Whoever admits only the activators leaves the choice of callers to the installation.
-            let is_delegated =
+            let is_ours_only =
                 all.as_ref().is_some_and(|all| !all.is_empty() && all.iter().all(|peer| activator.is_named_by(peer)));
+            let is_delegated = is_ours_only && workload.may_delegate;
+            access.admits_nobody |= is_ours_only && !is_delegated;
             let direct = ports.sidecar.and_then(|number| peers_at(&[Some(number)]));
             let is_kept_out = |peer: &Peer| {
                 direct.as_ref().is_some_and(|peers| !peers.contains(peer)) && !activator.is_named_by(peer)
             };
             access.pins_path |=
-                is_delegated || all.as_ref().map_or(direct.is_some(), |all| all.iter().any(is_kept_out));
+                is_ours_only || all.as_ref().map_or(direct.is_some(), |all| all.iter().any(is_kept_out));
             // While pods differ, as in a rollout, a caller of any restricted pod may call.
             if !is_delegated && let Some(all) = all {
                 extend(callers.get_or_insert_default(), all);
             }
         }
     }
-    access.blocked_egress = blocked_egress(policies, workload, activator);
     access
 }
 
 /// The ports of one pod that a route's requests may arrive at.
-struct Ports {
-    named: BTreeMap<String, i64>,
-    app: Option<i64>,
-    sidecar: Option<i64>,
+pub(super) struct Ports {
+    pub(super) named: BTreeMap<String, i64>,
+    pub(super) app: Option<i64>,
+    pub(super) sidecar: Option<i64>,
     /// Those that the activators connect to, now or once the pod is replaced.
     needed: [Option<i64>; 2],
 }
 
 impl Ports {
-    fn new(workload: &Workload<'_>, pod: &PodTraits, target: &PortRef) -> Ports {
+    pub(super) fn new(workload: &Workload<'_>, pod: &PodTraits, target: &PortRef) -> Ports {
         let mut named = pod.ports.clone();
         let app = match target {
             PortRef::Number(number) => Some(*number),
@@ -216,25 +232,5 @@ impl ClosedPorts {
 }
 
 fn advice(ClosedPorts { cause, rule }: &ClosedPorts) -> String {
-    format!(
-        "{cause}; add the ingress rule {rule} beside those for the callers, because a policy that admits only the \
-         activators lets every caller through them"
-    )
-}
-
-/// Only the workload's own namespace is searched for callers.
-fn blocked_egress(policies: &[Arc<PolicyInfo>], workload: &Workload<'_>, activator: &Subject) -> Option<Name> {
-    let pod = workload.pods.first()?;
-    let app = Ports::new(workload, pod, workload.targets.first()?).app?;
-    let callee = Subject { labels: pod.labels.clone(), ..Subject::clone(workload.tenant) };
-    let has = |policy: &PolicyInfo, is: &dyn Fn(&Rule) -> bool| policy.egress.iter().flatten().any(is);
-    let to_activators = |rule: &Rule| {
-        let is_ours = |number: i32| u16::try_from(number).is_ok_and(|number| SERVICE_PORTS.contains(&number));
-        let names_one =
-            rule.ports.iter().any(|entry| matches!(entry.port, Some(IntOrString::Int(number)) if is_ours(number)));
-        rule.admits(activator) && (names_one || rule.covers((*SERVICE_PORTS.start()).into(), &BTreeMap::new()))
-    };
-    let calling =
-        policies.iter().find(|policy| has(policy, &|rule| rule.covers(app, &pod.ports) && rule.admits(&callee)))?;
-    (!policies.iter().any(|policy| has(policy, &to_activators))).then(|| calling.name.clone())
+    format!("{cause}; add the ingress rule {rule} beside those for the callers")
 }

@@ -1,10 +1,12 @@
 //! Keeps a workload's NetworkPolicies in force, by copying them onto its activator ports.
 //!
 //! The network plugin enforces the copies, so there is no second policy engine to disagree with it.
-//! `rules` reads a policy, `access` decides who may call, `wanted` makes policies of that, and the controller writes them.
+//! `rules` reads a policy, `access` decides who may call, `wanted` makes policies of that, and the controller writes
+//! them. `egress` finds the callers whose own policies keep them from the activators.
 
 mod access;
 pub mod copies;
+mod egress;
 pub mod ranges;
 mod rules;
 #[cfg(test)]
@@ -17,14 +19,15 @@ pub use wanted::Ledger;
 
 use super::context::Context;
 use super::objects::ServiceInfo;
+use super::risks::POLICY_BYPASSED;
 use access::Workload;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use kube_api::cache::Key;
 use kube_api::name::Name;
 use kube_api::names;
-use kube_api::resource::condition::Reason;
+use kube_api::resource::Labels;
 use kube_api::resource::spec::PortRef;
 use kube_api::resource::status::PodTraits;
-use kube_api::resource::{Invalid, Labels};
 use kube_watch::cluster::pod::PodInfo;
 use kube_watch::cluster::scaled::Scaled;
 use rules::Subject;
@@ -35,17 +38,6 @@ use std::time::Instant;
 pub fn access(context: &Context, scaled: &Scaled, pods: &[Arc<PodInfo>]) -> Access {
     let targets: Vec<_> = scaled.routes().map(|route| &route.port.target_port).collect();
     evaluate(context, scaled, pods, &targets, || scaled.match_labels())
-}
-
-/// Refuses to take over a Service whose pods the activators could not reach. The main target comes first.
-pub(crate) fn check(
-    context: &Context,
-    scaled: &Scaled,
-    service: &ServiceInfo,
-    targets: &[&PortRef],
-) -> Result<(), Invalid> {
-    let blocked = before_binding(context, scaled, service, targets).blocked;
-    blocked.map_or(Ok(()), |problem| Err(Invalid::new(Reason::PolicyBlocksActivators, "spec.service", problem)))
 }
 
 /// Whether the activators could reach the pods of a bound service on this further port.
@@ -74,7 +66,13 @@ pub(crate) fn usable_ports(context: &Context, scaled: &Scaled, targets: &[&PortR
     ports
 }
 
-fn before_binding(context: &Context, scaled: &Scaled, service: &ServiceInfo, targets: &[&PortRef]) -> Access {
+/// What the policies would mean for a Service that is not taken over yet. The main target comes first.
+pub(crate) fn before_binding(
+    context: &Context,
+    scaled: &Scaled,
+    service: &ServiceInfo,
+    targets: &[&PortRef],
+) -> Access {
     let mut pods = context.pods_behind(service);
     let target = &scaled.spec.scale_target_ref;
     pods.retain(|pod| {
@@ -91,7 +89,9 @@ fn evaluate(
     targets: &[&PortRef],
     selector: impl FnOnce() -> Labels,
 ) -> Access {
-    if !context.caches.policies.has(Key::namespace(&scaled.name.namespace)) || targets.is_empty() {
+    let (cache, namespace) = (&context.caches.policies, &scaled.name.namespace);
+    let has_own = cache.has(Key::namespace(namespace));
+    if !(has_own || cache.has(rules::outward_key())) || targets.is_empty() {
         return Access { callers: vec![None; targets.len()], ..Access::default() };
     }
     let traits = |pod: &Arc<PodInfo>| PodTraits {
@@ -120,6 +120,8 @@ fn evaluate(
         uses_sidecar: !scaled.limits_several_ports(),
         wants_sidecar: scaled.wants_sidecar(),
         gets_sidecar: scaled.wants_sidecar() && injects,
+        may_delegate: context.config.callers.as_ref().is_some_and(|callers| !callers.is_empty())
+            || scaled.spec.acknowledges(POLICY_BYPASSED),
         targets,
     };
     let [activator, autoscaler] =
@@ -132,8 +134,34 @@ fn evaluate(
             }
         });
     let labels = known.iter().map(|pod| &pod.labels).chain([&activator.labels]);
-    let policies = rules::concerning(&context.caches.policies, &scaled.name.namespace, labels);
-    Access { last_pod, needs_pod, ..access::decide(&policies, &workload, &activator, &autoscaler) }
+    let policies = rules::concerning(cache, namespace, labels);
+    let access = access::decide(&policies, &workload, &activator, &autoscaler);
+
+    let mut callers = cache.find(rules::outward_key());
+    callers.retain(|policy| policy.name.namespace != *namespace);
+    callers.sort_by(|a, b| a.name.cmp(&b.name));
+    callers.splice(..0, policies.into_iter().filter(|policy| !is_only_for_workload(context, scaled, policy, &known)));
+    let beside =
+        |policy: &PolicyInfo| rules::concerning(cache, &policy.name.namespace, [&activator.labels].into_iter());
+    let egress = egress::decide(&callers, beside, &workload, &activator);
+    Access {
+        last_pod: last_pod.filter(|_| has_own),
+        needs_pod: needs_pod && has_own,
+        pins_path: access.pins_path || egress.pins_path,
+        blocked_egress: egress.blocked,
+        ..access
+    }
+}
+
+/// Whether the policy is for the workload's own pods. Charts let those call each other, by their own addresses.
+fn is_only_for_workload(context: &Context, scaled: &Scaled, policy: &PolicyInfo, known: &[PodTraits]) -> bool {
+    if policy.egress.is_none() || !known.iter().any(|pod| rules::selects(&policy.pods, &pod.labels)) {
+        return false;
+    }
+    let own = Some(scaled.target_key(&scaled.spec.scale_target_ref));
+    let pods = context.cluster.pods.find(Key::label(&scaled.name.namespace, None));
+    let mut others = pods.iter().filter(|pod| !scaled.owns(pod) && pod.workload_key() != own);
+    policy.pods != LabelSelector::default() && !others.any(|pod| rules::selects(&policy.pods, &pod.labels))
 }
 
 fn in_namespace(context: &Context, namespace: &str) -> Subject {

@@ -89,9 +89,32 @@ impl Entry for PolicyInfo {
         for rule in self.egress.iter().flatten() {
             keys.extend(rule.peers.iter().map(|peer| key(peer.pod_selector.as_ref())));
             keys.extend(rule.peers.is_empty().then(|| key(None)));
+            keys.extend(rule.peers.iter().any(|peer| names_other_namespace(peer, namespace)).then(outward_key));
         }
         keys
     }
+}
+
+impl PolicyInfo {
+    /// Whether it selects at least the pods of `other`, which is in its namespace.
+    pub(super) fn applies_wherever(&self, other: &PolicyInfo) -> bool {
+        let has_expressions = self.pods.match_expressions.as_ref().is_some_and(|all| !all.is_empty());
+        self.pods == other.pods
+            || (!has_expressions && selects(&self.pods, &other.pods.match_labels.clone().unwrap_or_default()))
+    }
+}
+
+/// The key of the policies whose egress rules name another namespace.
+pub(super) fn outward_key() -> Key {
+    Key::new("outward")
+}
+
+/// A rule for all namespaces says nothing of who calls whom, unless it names the pods.
+fn names_other_namespace(peer: &Peer, own: &str) -> bool {
+    let is_narrow =
+        |selector: &Option<LabelSelector>| selector.as_ref().is_some_and(|it| *it != LabelSelector::default());
+    peer.namespace_selector != Some(of_namespace(own))
+        && (is_narrow(&peer.namespace_selector) || is_narrow(&peer.pod_selector))
 }
 
 /// Returns at least the policies that apply to pods with these labels or allow calls to them, sorted by name.

@@ -3,7 +3,7 @@
 use super::access::{self, Access, Workload};
 use super::rules::{self, NAMESPACE_LABEL, PolicyInfo, Subject};
 use super::wanted::{self, Form, Ledger};
-use super::{labels_of, ranges};
+use super::{egress, labels_of, ranges};
 use kube_api::cache::{Cache, Entry};
 use kube_api::name::Name;
 use kube_api::resource::spec::PortRef;
@@ -55,11 +55,21 @@ fn decide(specs: &[Value], pods: Pods) -> Access {
     let targets = &[&PortRef::Name("http".into())];
     let gets_sidecar = pods != Pods::Unlabelled;
     let (tenant, pods) = (&tenant, &traits);
-    let workload =
-        Workload { tenant, pods, is_running, uses_sidecar: true, wants_sidecar: true, gets_sidecar, targets };
+    let workload = Workload {
+        tenant,
+        pods,
+        is_running,
+        uses_sidecar: true,
+        wants_sidecar: true,
+        gets_sidecar,
+        may_delegate: false,
+        targets,
+    };
     let activator = ours("activator");
     let policies = rules::concerning(&cache, "shop", [&traits[0].labels, &activator.labels].into_iter());
-    access::decide(&policies, &workload, &activator, &ours("autoscaler"))
+    let access = access::decide(&policies, &workload, &activator, &ours("autoscaler"));
+    let egress = egress::decide(&policies, |_| policies.clone(), &workload, &activator);
+    Access { pins_path: access.pins_path || egress.pins_path, blocked_egress: egress.blocked, ..access }
 }
 
 fn ingress(rules: Value) -> Value {
@@ -106,7 +116,7 @@ fn the_copy_admits_the_callers_that_the_policy_does() {
         (json!({"ports": [{"port": 8080}]}), all, true),
         (json!({}), all, false),
         // Only the activators are admitted on the service's ports.
-        (json!({"from": [front], "ports": [{"port": 9090}, {"port": 8080, "protocol": "UDP"}]}), all, true),
+        (json!({"from": [front], "ports": [{"port": 9090}, {"port": 8080, "protocol": "UDP"}]}), "", true),
     ] {
         let access = decide(&[ingress(json!([rule])), ingress(json!([{"from": [activators()]}]))], Pods::Running);
         assert_eq!((&*admitted(&access), access.pins_path, &access.blocked), (expected, pins_path, &None), "{rule}");
@@ -183,6 +193,18 @@ fn egress_policies_pin_the_path_and_name_callers_that_would_be_cut_off() {
         let access = decide(&[egress(peers.clone())], Pods::Running);
         assert_eq!((access.pins_path, access.blocked_egress.is_some()), (pins_path, blocks_callers), "{peers}");
         assert!(!access.is_restricted());
+    }
+}
+
+#[test]
+fn an_egress_rule_for_the_activators_counts_only_for_the_pods_that_it_selects() {
+    let of = |role: &str, rule: Value| json!({"podSelector": {"matchLabels": {"role": role}}, "policyTypes": ["Egress"], "egress": [rule]});
+    let calling = of("front", json!({"to": [{"podSelector": {}}], "ports": [{"port": 8080}]}));
+    let advice = decide(std::slice::from_ref(&calling), Pods::Running).blocked_egress.unwrap();
+    for (role, is_blocked) in [("front", false), ("back", true)] {
+        let access = decide(&[calling.clone(), of(role, json_within(&advice))], Pods::Running);
+        assert_eq!(access.blocked_egress.is_some(), is_blocked, "{role}");
+        assert!(access.pins_path, "the sidecar's port is closed to the caller");
     }
 }
 

@@ -2,7 +2,8 @@
 //! EndpointSlices and status current.
 //!
 //! Every autoscaler replica receives all stats and decides, so a standby has
-//! full windows when it takes over. Only the holder of the Lease writes.
+//! full windows when it takes over. Only the holder of the Lease writes, except that a standby lists the
+//! activators where the leader has left a stopped pod in the slices.
 //!
 //! A *pass* reconciles one ScaledService (see `reconcile`). It reads `Inputs` from the caches, and `Latest` for the
 //! time and for the `Progress` that earlier passes have left in memory. Functions without I/O turn these into a `Plan`
@@ -19,6 +20,7 @@ mod events;
 mod execute;
 mod fallback;
 mod finalizer;
+mod greeting;
 mod handover;
 mod ingress;
 mod last_start;

@@ -19,7 +19,7 @@ use super::replicas::{self, Scaling};
 use super::report::{self, Steps};
 use super::route::{self, Routing};
 use super::unbound::{self, Object};
-use super::{creation, endpoints, nodes, outside, probes, profile, record};
+use super::{creation, endpoints, greeting, nodes, outside, probes, profile, record};
 use k8s_openapi::api::core::v1::Event;
 use kube::api::ListParams;
 use kube_api::cache::Entry;
@@ -43,6 +43,7 @@ pub(super) enum Sweep {
 /// Runs one pass.
 pub(super) async fn reconcile(object: &ScaledService, context: &Context) -> kube::Result<Pass> {
     let scaled = &Scaled::new(name_of(object), object.clone(), None);
+    greeting::ask_new_ports(context, scaled).await;
     let resolution = &bind::resolve(context, scaled).await?;
     let inputs = &read::inputs(context, object, scaled);
     let unbound = match execute(context, inputs, unbound::plan(inputs, resolution)).await {
@@ -79,6 +80,21 @@ pub(super) async fn sweep(object: &ScaledService, context: &Context) -> kube::Re
     let routing = route_services(context, inputs, phase).await?;
     let stored_path = scaled.status.path;
     Ok(if routing.path(stored_path) == stored_path { Sweep::Done } else { Sweep::NeedsPass })
+}
+
+/// A standby's pass. Returns whether the slices list a pod that has stopped, and mends that if `may_write`.
+pub(super) async fn stand_in(object: &ScaledService, context: &Context, may_write: bool) -> bool {
+    let Some(scaled) = context.cluster.scaled.get(&name_of(object)) else { return false };
+    let inputs = &read::inputs(context, object, &scaled);
+    let writes = route::without_leader(inputs);
+    let is_stale = !writes.is_empty();
+    if is_stale && may_write {
+        tracing::warn!(service = %scaled.name, "the leader has left a stopped pod in the slices; listing the activators");
+        if let Err(error) = execute(context, inputs, Plan::of(writes)).await {
+            tracing::warn!(service = %scaled.name, error = message(&error), "cannot list the activators");
+        }
+    }
+    is_stale
 }
 
 /// Runs the steps of a steady phase. `unbound` is the result of the steps before them.

@@ -7,6 +7,7 @@ use super::stop;
 use super::{adopt, endpoints, saved_selector, slices};
 use kube_api::resource::status::RequestPath;
 use kube_checks::inputs::{BoundService, Inputs};
+use kube_checks::objects::listed_key;
 use kube_checks::progress::Latest;
 use kube_watch::cluster::pod::PodInfo;
 use model::service::Path;
@@ -107,6 +108,26 @@ pub(super) fn upkeep(inputs: &Inputs<'_>, latest: &Latest) -> Vec<Write> {
     writes
 }
 
+/// For a standby: points the Services at the activators, if they send connections to a pod that has stopped.
+/// The activators watch the pods themselves, so that holds through a whole rollout without a leader.
+pub(super) fn without_leader(inputs: &Inputs<'_>) -> Vec<Write> {
+    let scaled = inputs.scaled;
+    let is_routed = scaled.status.path.is_some() && !scaled.deleting;
+    if !is_routed || !inputs.activators.chosen.iter().any(|activator| activator.is_serving()) {
+        return Vec::new();
+    }
+    let open_ports = scaled.routes().map(|route| route.activator_port).collect();
+    let destination = Destination { path: RequestPath::Activator, pods: inputs.routed_pods(), open_ports };
+    let running = inputs.pods.all.iter().filter(|pod| pod.is_serving()).chain(&inputs.activators.all);
+    let running = Vec::from_iter(running.map(|pod| listed_key(&pod.uid)));
+    let lists_stopped = |service: &&BoundService| {
+        let mut listed = service.slices.iter().flat_map(|slice| &slice.pods);
+        service.info.lacks_selector() && listed.any(|(pod, is_ready)| *is_ready && !running.contains(pod))
+    };
+    let stale = inputs.services.bound.iter().filter(lists_stopped);
+    stale.flat_map(|service| slices::route(inputs, service, &destination)).collect()
+}
+
 /// Writes the Service's slices, and its Endpoints object if an ingress reads that.
 fn point(inputs: &Inputs<'_>, service: &BoundService, destination: &Destination) -> Vec<Write> {
     let mut writes = slices::route(inputs, service, destination);
@@ -146,7 +167,7 @@ fn destination(inputs: &Inputs<'_>, latest: &Latest, open_ports: Vec<u16>) -> De
 fn bypasses_activators(inputs: &Inputs<'_>, latest: &Latest, pods: &[Arc<PodInfo>]) -> bool {
     let serving: Vec<_> = pods.iter().filter(|pod| pod.is_serving()).collect();
     let activators = &inputs.activators.chosen;
-    if serving.is_empty() {
+    if serving.is_empty() || inputs.misplaced_guards().is_some() {
         return false;
     }
     if activators.is_empty() {
@@ -170,8 +191,7 @@ fn wants_direct_path(inputs: &Inputs<'_>, latest: &Latest) -> bool {
     if stop::is_expected(inputs) || scaled.status.stopped {
         return false;
     }
-    match &latest.progress.order {
-        Some(order) => order.path == Path::Direct && order.silent_pod.is_none(),
-        None => scaled.status.path == Some(RequestPath::Direct),
-    }
+    let is_direct = scaled.status.path == Some(RequestPath::Direct);
+    let Some(order) = &latest.progress.order else { return is_direct };
+    order.path == Path::Direct && order.silent_pod.as_ref().is_none_or(|pod| pod.is_awaited && is_direct)
 }

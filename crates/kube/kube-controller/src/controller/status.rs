@@ -75,6 +75,8 @@ fn with_workload(observed: Observed<'_>, status: Status) -> Status {
         kept_awake: wanted::is_kept_awake(inputs, latest, replicas),
         last_pod: inputs.network.access.last_pod.clone(),
         restricted_addresses,
+        restricted_ports: inputs.network.access.restricted_ports(inputs.scaled),
+        closed: inputs.misplaced_guards().is_some(),
         ..status
     }
 }

@@ -33,6 +33,8 @@ const RESYNC: Duration = Duration::from_secs(600);
 const PERMIT_TIME: Duration = Duration::from_secs(1);
 /// The first pause after an error. Most are conflicts, from a cache that was a moment behind.
 const RETRY_MIN: Duration = Duration::from_millis(200);
+/// How long a standby leaves a stopped pod in the slices to the leader. A sidecar serves for several times as long.
+const LEADER_PATIENCE: Duration = Duration::from_millis(1500);
 /// Slices that an urgent sweep writes at a time. A planned sweep writes fewer, so that it delays no wake-up.
 const SWEEP_WIDTH: u32 = 16;
 const PLANNED_SWEEP_WIDTH: u32 = 2;
@@ -97,6 +99,8 @@ struct ServiceTask {
     was_slow: bool,
     /// When a pass runs even if nothing has changed.
     next_pass: Instant,
+    /// Since when this standby has seen a stopped pod in the slices.
+    stale_since: Option<Instant>,
 }
 
 enum Job {
@@ -114,6 +118,7 @@ impl ServiceTask {
             failing: Failing::default(),
             was_slow: false,
             next_pass: Instant::now() + RESYNC,
+            stale_since: None,
         }
     }
 
@@ -165,7 +170,8 @@ impl ServiceTask {
         // The pass sees every change that came while it waited for its permit.
         self.dues.send_modify(BTreeSet::clear);
         self.next_pass = Instant::now() + RESYNC;
-        let Some(object) = self.object_if_leading() else { return };
+        let Some(object) = self.object_if_leading() else { return self.stand_by(permit).await };
+        self.stale_since = None;
         // The future is boxed, so that an idle task does not keep the memory of its requests.
         let pass = Box::pin(within(PASS_DEADLINE, reconcile::reconcile(&object, &self.context)));
         let (result, was_slow) = holding(permit, pass).await;
@@ -177,6 +183,19 @@ impl ServiceTask {
             tracing::warn!(service = %self.name, error = message(error), "reconcile failed");
         }
         self.next_pass = Instant::now() + self.failing.pause(object.metadata.generation, result.ok().as_ref());
+    }
+
+    async fn stand_by(&mut self, permit: Permit<'_>) {
+        let Some(object) = self.context.caches.objects.get(&self.name) else { return };
+        let may_write = self.stale_since.is_some_and(|since| since.elapsed() >= LEADER_PATIENCE);
+        let pass = Box::pin(timeout(PASS_DEADLINE, reconcile::stand_in(&object, &self.context, may_write)));
+        let is_stale = holding(permit, pass).await.0.unwrap_or(true);
+        // The wait starts over after a write, so that a standby whose cache is behind cannot flood the API server.
+        let since = self.stale_since.filter(|_| !may_write).unwrap_or_else(Instant::now);
+        self.stale_since = is_stale.then_some(since);
+        if is_stale {
+            self.next_pass = since + LEADER_PATIENCE;
+        }
     }
 
     fn is_bound(&self) -> bool {

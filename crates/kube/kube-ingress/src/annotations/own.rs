@@ -46,8 +46,13 @@ pub(crate) fn unknown(annotations: &BTreeMap<String, String>) -> Option<Problem>
 }
 
 /// The first annotation that asks for guards, ours or ingress-nginx's, for an object that cannot have them.
-pub fn misplaced(annotations: &BTreeMap<String, String>) -> Option<&str> {
-    annotations.keys().find(|key| may_control_access(key)).map(String::as_str).or_else(|| of_nginx(annotations))
+pub(crate) fn misplaced(annotations: &BTreeMap<String, String>) -> Option<&str> {
+    of_zeroscale(annotations).or_else(|| of_nginx(annotations))
+}
+
+/// The first annotation with our prefix that asks for guards.
+pub fn of_zeroscale(annotations: &BTreeMap<String, String>) -> Option<&str> {
+    annotations.keys().find(|key| may_control_access(key)).map(String::as_str)
 }
 
 /// The first of ingress-nginx's annotations that keeps clients out.
@@ -63,10 +68,10 @@ pub(crate) fn of_nginx(annotations: &BTreeMap<String, String>) -> Option<&str> {
     None
 }
 
-/// The warning for the annotation `key` on an object that it is not read from.
-pub fn ignored_on(object: impl std::fmt::Display, key: &str) -> Problem {
+/// The problem of the annotation `key` on an object that it is not read from, and which it therefore closes.
+pub fn misplaced_on(object: impl std::fmt::Display, key: &str) -> Problem {
     let places = if key.starts_with(PREFIX) { "an Ingress" } else { "an Ingress, HTTPRoute or GRPCRoute" };
-    Problem::new(Reason::GuardsIgnored, format!("{key} on {object} keeps nobody out; it is read only on {places}"))
+    Problem::new(Reason::RouteClosed, format!("{key} on {object} is read only on {places}, so no request is served"))
 }
 
 /// Parses YAML or JSON as `zeroscale up` does for this annotation. That parser expects a field of a file, so the text

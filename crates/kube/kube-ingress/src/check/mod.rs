@@ -144,17 +144,11 @@ fn default_backend_warning(ingress: &Translation) -> Option<Problem> {
     differs.then(|| Problem::new(Reason::NoHost, text))
 }
 
-/// The warning for guards on an object that they are not read from.
+/// Finds guards on an object that gets no verdict. A cluster does not read them there.
 fn misplaced_guards(object: &Value) -> Option<Problem> {
-    if is_ingress(object) {
-        return None;
-    }
-    let kind = object["kind"].as_str()?;
+    let kind = object["kind"].as_str().filter(|kind| !is_judged(object) && !kind.ends_with("Route"))?;
     let annotations = Deserialize::deserialize(&object["metadata"]["annotations"]).ok()?;
-    let is_route = ["HTTPRoute", "GRPCRoute"].contains(&kind);
-    // A route reads our own guards, so only ingress-nginx's are misplaced there.
-    let key = if is_route { own::of_nginx(&annotations) } else { own::misplaced(&annotations) }?;
-    Some(own::ignored_on(format_args!("{kind} {}", name_of(object)), key))
+    Some(own::misplaced_on(format_args!("{kind} {}", name_of(object)), own::of_zeroscale(&annotations)?))
 }
 
 #[cfg(test)]

@@ -113,7 +113,7 @@ fn as_in_nginx(ingresses: &[&Value], config_maps: &[&Value]) -> Table {
             json_patch::merge(ingress, &default);
         }
     }
-    let (sources, _) = load::load(&ingresses, Options { redirects_to_https: true, ..Options::default() });
+    let (sources, _) = load::load(&ingresses, Options::default());
     load::translate(&sources)
 }
 
@@ -124,7 +124,7 @@ fn redirect_difference(id: &Id, ours: &Redirects<'_>, theirs: &Redirects<'_>, op
         let remedy = if options.redirects_to_https {
             "add the annotation force-ssl-redirect"
         } else {
-            "set the chart value ingress.httpsRedirect, and check with --https-redirect"
+            "leave the chart value ingress.httpsRedirect on"
         };
         format!("ingress-nginx redirects {host} to HTTPS, and Zeroscale would serve it in clear text; {remedy}")
     } else {

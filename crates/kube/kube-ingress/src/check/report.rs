@@ -102,7 +102,7 @@ impl Findings {
         lines.extend(notes_on_classes(objects));
         if objects.iter().any(nginx::shortens_forwarded_for) {
             let difference = "use-forwarded-headers: apps get only the client's address in X-Forwarded-For, \
-                              and would get every hop from Zeroscale";
+                              and would get the trusted proxies after it from Zeroscale";
             lines.push(format!("{difference}. See docs/moving/ingress-nginx.md#defaults-that-differ."));
         }
         lines.push(format!("{served} served as written, {warned} with warnings, {refused} refused"));

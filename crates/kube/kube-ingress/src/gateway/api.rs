@@ -200,16 +200,27 @@ pub(crate) struct Rule {
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct SessionPersistence {
     pub(crate) r#type: Option<String>,
+    /// Up to Gateway API 1.6. Later releases have the name in `cookie` or `header`.
     pub(crate) session_name: Option<String>,
     pub(crate) absolute_timeout: Option<String>,
     pub(crate) idle_timeout: Option<String>,
-    pub(crate) cookie_config: Option<CookieConfig>,
+    #[serde(alias = "cookieConfig")]
+    pub(crate) cookie: CookieConfig,
+    pub(crate) header: HeaderConfig,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct CookieConfig {
+    pub(crate) name: Option<String>,
+    pub(crate) path: Option<String>,
     pub(crate) lifetime_type: Option<String>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[serde(default)]
+pub(crate) struct HeaderConfig {
+    pub(crate) name: Option<String>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]

@@ -53,8 +53,8 @@ pub struct GatewayInfo {
     pub origin: Origin,
     pub spec: GatewaySpec,
     unknown: UnknownFields,
-    /// The warning for an annotation that asks for guards, which a Gateway cannot have.
-    pub warning: Option<Problem>,
+    /// Set if an annotation asks for guards, which a Gateway cannot have.
+    misplaced_guards: Option<Problem>,
 }
 
 impl Entry for GatewayInfo {
@@ -63,8 +63,14 @@ impl Entry for GatewayInfo {
 
     fn new(name: Name, Decoded { object: gateway, unknown }: Self::Object, _: Option<&GatewayInfo>) -> GatewayInfo {
         let misplaced = gateway.metadata.annotations.as_ref().and_then(own::misplaced);
-        let warning = misplaced.map(|key| own::ignored_on(Kind::Gateway.id(&name), key));
-        GatewayInfo { origin: Origin::new(&gateway.metadata, gateway.status), spec: gateway.spec, unknown, warning }
+        let problem = |key| Problem { reason: Reason::Invalid, ..own::misplaced_on(Kind::Gateway.id(&name), key) };
+        let misplaced_guards = misplaced.map(problem);
+        GatewayInfo {
+            origin: Origin::new(&gateway.metadata, gateway.status),
+            spec: gateway.spec,
+            unknown,
+            misplaced_guards,
+        }
     }
 }
 
@@ -133,8 +139,13 @@ pub(super) fn translate(name: &Name, lookup: &mut Lookup<'_>) -> Option<Gateway>
     })
 }
 
-fn gateway_rejection(GatewayInfo { spec, unknown, .. }: &GatewayInfo, class: &ClassInfo) -> Option<Problem> {
-    if spec.infrastructure.parameters_ref.is_some() {
+fn gateway_rejection(
+    GatewayInfo { spec, unknown, misplaced_guards, .. }: &GatewayInfo,
+    class: &ClassInfo,
+) -> Option<Problem> {
+    if misplaced_guards.is_some() {
+        misplaced_guards.clone()
+    } else if spec.infrastructure.parameters_ref.is_some() {
         Some(unsupported(Reason::InvalidParameters, "spec.infrastructure.parametersRef"))
     } else if spec.addresses.iter().any(|address| !address.value.is_empty()) {
         Some(unsupported(Reason::UnsupportedAddress, "spec.addresses[].value"))

@@ -43,8 +43,10 @@ impl Entry for RouteInfo {
         let mut template = Template::new(&id);
         let mut invalid = Vec::new();
         let annotations = metadata.annotations.clone().unwrap_or_default();
-        let misplaced = own::of_nginx(&annotations).map(|key| own::ignored_on(&id, key));
+        let mut warnings = Vec::from_iter(own::unknown(&annotations));
+        let misplaced = own::of_nginx(&annotations).map(|key| own::misplaced_on(&id, key));
         let (guards, guards_problem) = match own::guards(&annotations, &name.namespace) {
+            Ok(guards) if misplaced.is_some() && !guards.controls_access() => (Some(Guards::closed()), misplaced),
             Ok(guards) if guards == Guards::default() => (None, None),
             Ok(guards) => (Some(Arc::new(guards)), None),
             Err(problem) => (Some(Guards::closed()), Some(problem)),
@@ -61,8 +63,9 @@ impl Entry for RouteInfo {
             let prefix = format!("{field}.");
             let unknown = Vec::from_iter(unknown.after(&prefix));
             let written = rule::Written { field: &field, source, unknown: &unknown };
-            if let Err(error) = rule::add(&mut template, &id, written, guards.as_ref(), patterns) {
-                invalid.push(Problem::new(Reason::UnsupportedValue, error).at(&field));
+            match rule::add(&mut template, &id, written, guards.as_ref(), patterns) {
+                Ok(warning) => warnings.extend(warning),
+                Err(error) => invalid.push(Problem::new(Reason::UnsupportedValue, error).at(&field)),
             }
         }
         let hosts: Result<Box<[Host]>, String> = match spec.hostnames.as_slice() {
@@ -89,7 +92,7 @@ impl Entry for RouteInfo {
             hosts: hosts.unwrap_or_default(),
             template,
             invalid: not_understood.into_iter().chain(guards_problem).chain(invalid).collect(),
-            warnings: misplaced.into_iter().chain(own::unknown(&annotations)).collect(),
+            warnings: warnings.into(),
         }
     }
 }

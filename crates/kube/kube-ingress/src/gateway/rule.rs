@@ -34,14 +34,17 @@ pub(super) struct Written<'a> {
 /// - If a match is invalid and the rule may control access, a wider rule refuses the requests.
 /// - If only the *action*, which is everything but the matches, is unsupported, the requests get 500.
 ///
-/// An unknown field of a match makes that match invalid. Any other may control access, and closes the rule.
+/// An unknown field of a match makes that match invalid. Any other may control access, and closes the rule. But sessions
+/// control none, so a rule whose `sessionPersistence` we cannot honour is served without, and a warning is returned.
 pub(super) fn add(
     template: &mut Template,
     id: &Id,
     Written { field, source, unknown }: Written<'_>,
     guards: Option<&Arc<Guards>>,
     budget: &mut PatternBudget,
-) -> Result<(), String> {
+) -> Result<Option<Problem>, String> {
+    let (unknown_in_sessions, unknown): (Vec<&str>, Vec<&str>) =
+        unknown.iter().partition(|path| path.starts_with("sessionPersistence."));
     let (unknown_in_matches, unknown_in_action): (Vec<&str>, Vec<&str>) =
         unknown.iter().partition(|path| path.starts_with("matches["));
     let has_extension = has_filter(source, "ExtensionRef");
@@ -70,14 +73,27 @@ pub(super) fn add(
     let without_action = Rule { matches, guards: guards.cloned(), ..Rule::default() };
     if has_extension {
         let problem = Problem::new(Reason::InvalidKind, "ExtensionRef filters are not supported");
-        return template.push(without_action, vec![WrittenBackend::only(field, Err(problem))]);
+        return template.push(without_action, vec![WrittenBackend::only(field, Err(problem))]).map(|()| None);
     }
-    let added = add_action(template, id, field, source, without_action.clone());
+    let parse = |persistence| sessions::parse(persistence, &format!("{id} {field}"), &without_action.matches);
+    let sessions = match unknown_in_sessions.first() {
+        Some(path) => Err(format!("{path}: is unknown to this version of Zeroscale")),
+        None => source
+            .session_persistence
+            .as_ref()
+            .map(parse)
+            .transpose()
+            .map_err(|error| format!("sessionPersistence.{error}")),
+    };
+    let ignored = |error| Problem::new(Reason::SessionIgnored, format!("{field}.{error}; the rule keeps no sessions"));
+    let warning = sessions.as_ref().err().map(ignored);
+    let rule = Rule { sessions: sessions.unwrap_or_default().map(Arc::new), ..without_action.clone() };
+    let added = add_action(template, id, field, source, rule);
     if added.is_err() {
         // A rule without backends responds with 500.
         template.push(without_action, Vec::new())?;
     }
-    added
+    added.map(|()| warning)
 }
 
 fn has_filter(rule: &api::Rule, kind: &str) -> bool {
@@ -98,10 +114,6 @@ fn covering(source: &api::Match, budget: &mut PatternBudget) -> Match {
 /// Completes `rule` with the action of `source`, and adds it to the template.
 fn add_action(template: &mut Template, id: &Id, field: &str, source: &api::Rule, mut rule: Rule) -> Result<(), String> {
     source.retry.iter().try_for_each(check_retry)?;
-    if let Some(persistence) = &source.session_persistence {
-        let sessions = sessions::parse(persistence, &format!("{id} {field}"), &rule.matches);
-        rule.sessions = Some(Arc::new(sessions.map_err(|error| format!("sessionPersistence.{error}"))?));
-    }
     let (cors_filters, other_filters): (Vec<_>, Vec<_>) =
         source.filters.iter().partition(|filter| filter.r#type == "CORS");
     (rule.filters, rule.redirect) = filters(other_filters)?;

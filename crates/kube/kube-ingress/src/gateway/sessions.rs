@@ -7,14 +7,20 @@ use routes::rule::{Match, Sessions};
 
 /// `rule_id` tells the rule from all others. An error begins with the name of its field.
 pub(super) fn parse(source: &SessionPersistence, rule_id: &str, matches: &[Match]) -> Result<Sessions, String> {
-    let name = source.session_name.clone().unwrap_or_else(|| default_name(rule_id));
-    let header_name = valid_name(&name).map_err(|error| format!("sessionName: {error}"))?;
+    let names = [
+        ("cookie.name", &source.cookie.name),
+        ("header.name", &source.header.name),
+        ("sessionName", &source.session_name),
+    ];
+    let written = names.into_iter().find_map(|(field, name)| Some((field, name.clone()?)));
+    let (field, name) = written.unwrap_or_else(|| ("", default_name(rule_id)));
+    let header_name = valid_name(&name).map_err(|error| format!("{field}: {error}"))?;
     let max_age = max_age(source)?;
     match source.r#type.as_deref() {
         None | Some("Cookie") => {
             // Rules may share a name, so each keeps its cookie to its own path where it has just one.
             let path = if let [only] = matches { only.path.text() } else { "/" };
-            let mut attributes = vec![path_attribute(path)];
+            let mut attributes = vec![path_attribute(source.cookie.path.as_deref().unwrap_or(path))];
             attributes.extend(max_age.map(|seconds| format!("Max-Age={seconds}")));
             Ok(Sessions::Cookie { name, attributes })
         }
@@ -37,9 +43,8 @@ fn max_age(source: &SessionPersistence) -> Result<Option<u64>, String> {
         return Err("idleTimeout is not supported".to_owned());
     }
     let Some(text) = &source.absolute_timeout else { return Ok(None) };
-    let lifetime_type = source.cookie_config.as_ref().and_then(|config| config.lifetime_type.as_deref());
-    if lifetime_type != Some("Permanent") {
-        return Err("absoluteTimeout is supported only with cookieConfig.lifetimeType Permanent".to_owned());
+    if source.cookie.lifetime_type.as_deref() != Some("Permanent") {
+        return Err("absoluteTimeout is supported only with the lifetimeType Permanent".to_owned());
     }
     let timeout = model::duration::parse(text).map_err(|_| format!("absoluteTimeout: {text:?} is not a duration"))?;
     Ok(Some(timeout.as_secs().max(1)))

@@ -1,6 +1,6 @@
 //! Ingresses and their annotations.
 
-use crate::shop::{Shop, put, shop};
+use crate::shop::{Shop, put, served, shop};
 use kube_ingress::check::Report;
 use kube_ingress::id::Kind;
 use kube_ingress::{Options, Reason};
@@ -185,8 +185,8 @@ fn defaults_are_those_of_ingress_nginx() {
     assert_eq!(limited.cors.unwrap().headers(Some(b"https://a"), None)[0].1, "*");
     for (annotations, redirect) in [
         ("limit-rps=1", None),
-        ("ssl-redirect=true", Some(HttpsRedirect::WithCertificate)),
-        ("auth-url=http://a", Some(HttpsRedirect::WithCertificate)),
+        ("ssl-redirect=true", None),
+        ("auth-url=http://a", None),
         ("auth-url=http://a\nssl-redirect=false", None),
         ("force-ssl-redirect=true\nssl-redirect=false", Some(HttpsRedirect::Always)),
     ] {
@@ -262,9 +262,8 @@ fn check_says_what_differs_and_what_leads_around_an_access_check() {
         (vec![with(web(), tls.clone())], "NoCertificate"),
         (vec![with(ingress("shop/web", 0, "h/", basic), tls)], "ClearTextPassword"),
         (vec![without_type], "Invalid"),
-        (vec![web(), guarded("Service")], "GuardsIgnored"),
-        (vec![web(), guarded("Gateway")], "GuardsIgnored"),
-        (vec![web(), guarded("ScaledService")], "GuardsIgnored"),
+        (vec![web(), guarded("Service")], "RouteClosed"),
+        (vec![web(), guarded("ScaledService")], "RouteClosed"),
         (vec![web(), guarded("HTTPRoute")], ""),
     ] {
         let text = check(&objects).text;
@@ -275,15 +274,25 @@ fn check_says_what_differs_and_what_leads_around_an_access_check() {
 }
 
 #[test]
-fn guards_on_a_service_or_a_gateway_get_a_warning() {
+fn guards_on_a_service_or_a_gateway_close_what_they_stand_on() {
     let mut shop = shop();
     let metadata = json!({"annotations": {"zeroscale.dev/guards": "allow: 192.0.2.1"}});
     put(&mut shop, Kind::Service, "shop/web", json!({"metadata": metadata, "spec": {"ports": [{"port": 80}]}}));
     let (_, route) = shop.table.routes().next().unwrap();
-    assert!(route.warnings[0].message.contains("on Service shop/web keeps nobody out"), "{:?}", route.warnings);
+    assert!(route.invalid[0].message.contains("on Service shop/web is read only on"), "{:?}", route.invalid);
+    let is_closed = |shop: &Shop| served(shop)[0].rules[0].guards.as_ref().is_some_and(|guards| guards.closed);
+    assert!(is_closed(&shop));
+    let mut guarded = crate::objects::route(json!([{"backendRefs": [{"name": "web", "port": 80}]}]));
+    guarded["metadata"] = metadata.clone();
+    put(&mut shop, Kind::HttpRoute, "shop/web", guarded.clone());
+    assert!(!is_closed(&shop), "the route has a check of its own");
+    guarded["metadata"] = json!({"annotations": {"nginx.ingress.kubernetes.io/auth-url": "http://a"}});
+    put(&mut shop, Kind::Service, "shop/web", json!({"spec": {"ports": [{"port": 80}]}}));
+    put(&mut shop, Kind::HttpRoute, "shop/web", guarded);
+    assert!(is_closed(&shop), "a Gateway API route does not read that annotation");
     let spec = json!({"gatewayClassName": "ours", "listeners": []});
     put(&mut shop, Kind::Gateway, "shop/edge", json!({"metadata": metadata, "spec": spec}));
-    assert!(shop.table.gateways().all(|(_, gateway)| gateway.source.warning.is_some()));
+    assert!(shop.table.gateways().all(|(_, gateway)| gateway.rejected.is_some()));
 }
 
 #[test]

@@ -64,3 +64,29 @@ fn gateway_matches_may_be_patterns_and_an_invalid_one_does_not_open_a_guarded_ru
     let guards: Vec<_> = served(&shop)[0].rules.iter().map(|rule| rule.guards.clone().unwrap()).collect();
     assert!(guards[0].allow.is_some() && guards[0].cors.is_some() && guards[1].closed);
 }
+
+#[test]
+fn both_forms_of_a_session_are_served_and_one_that_is_unsupported_costs_only_the_session() {
+    let sessions = |persistence: serde_json::Value| {
+        let mut shop = shop();
+        let rule = json!({"sessionPersistence": persistence, "backendRefs": [{"name": "web", "port": 80}]});
+        put(&mut shop, Kind::HttpRoute, "shop/web", route(json!([rule])));
+        let rule = served(&shop)[0].rules[0].clone();
+        assert!(rule.backends.len() == 1 && rule.guards.is_none(), "{persistence}");
+        rule.sessions
+    };
+    let permanent = json!({"lifetimeType": "Permanent"});
+    for (old, new) in [
+        (json!({"sessionName": "cart"}), json!({"cookie": {"name": "cart", "path": "/", "lifetimeType": "Session"}})),
+        (json!({"type": "Header", "sessionName": "cart"}), json!({"type": "Header", "header": {"name": "cart"}})),
+        (
+            json!({"absoluteTimeout": "1h", "cookieConfig": permanent}),
+            json!({"absoluteTimeout": "1h", "cookie": permanent}),
+        ),
+    ] {
+        assert_eq!(Some(sessions(old).unwrap()), sessions(new));
+    }
+    for unsupported in [json!({"absoluteTimeout": "1h"}), json!({"type": "Later"}), json!({"later": true})] {
+        assert_eq!(sessions(unsupported), None);
+    }
+}

@@ -11,6 +11,7 @@ use routes::guards::HttpsRedirect::{self, Always, ExceptChallenges, Never};
 use serde_json::{Value, json};
 
 const REDIRECTING: Options = Options { redirects_to_https: true, reserves_hosts: false };
+const NOT_REDIRECTING: Options = Options { redirects_to_https: false, ..REDIRECTING };
 
 fn with_tls(mut ingress: Value, host: &str) -> Value {
     ingress["spec"]["tls"] = json!([{"hosts": [host], "secretName": "absent"}]);
@@ -49,9 +50,14 @@ fn any_tls_section_of_a_host_decides_its_redirect() {
         add(&mut shop, with_tls(web, "a.x"));
         assert_eq!(redirect_of_web(&shop), expected, "{annotations}");
     }
-    let mut by_default = shop();
-    add(&mut by_default, with_tls(ingress("shop/web", 0, "a.x/", ""), "a.x"));
-    assert_eq!(redirect_of_web(&by_default), None);
+    for (mut shop, annotations, expected) in [
+        (shop(), "", Some(ExceptChallenges)),
+        (Shop::empty(NOT_REDIRECTING), "", None),
+        (Shop::empty(NOT_REDIRECTING), "ssl-redirect=true", Some(HttpsRedirect::WithCertificate)),
+    ] {
+        add(&mut shop, with_tls(ingress("shop/web", 0, "a.x/", annotations), "a.x"));
+        assert_eq!(redirect_of_web(&shop), expected, "{annotations}");
+    }
 }
 
 #[test]
@@ -97,10 +103,10 @@ fn check_reports_what_ingress_nginx_does_unasked() {
     let (same, loses_check, differs) =
         ("served as written", "served with warnings, GuardsIgnored", "served with warnings, RedirectDiffers");
 
-    assert_verdict(&[web("")], Options::default(), differs);
-    assert_verdict(&[web("ssl-redirect=true")], Options::default(), same);
-    assert_verdict(&[web("ssl-redirect=false")], Options::default(), same);
-    assert_verdict(&[web(""), global("ssl-redirect", "false")], Options::default(), same);
+    assert_verdict(&[web("")], NOT_REDIRECTING, differs);
+    assert_verdict(&[web("ssl-redirect=true")], NOT_REDIRECTING, same);
+    assert_verdict(&[web("ssl-redirect=false")], NOT_REDIRECTING, same);
+    assert_verdict(&[web(""), global("ssl-redirect", "false")], NOT_REDIRECTING, same);
     for (objects, expected) in [
         (vec![web("")], same),
         (vec![web(""), global("ssl-redirect", "false")], differs),
@@ -162,7 +168,8 @@ fn check_judges_the_gateway_api_and_names_foreign_policies() {
         (vec![web(), gateway("main", json!([{"value": "192.0.2.1"}]))], "refused, Invalid: Gateway shop/edge"),
         (vec![route(json!({"filters": [{"type": "ExtensionRef"}]}))], "refused, InvalidKind"),
         (vec![route(json!({"sessionPersistence": {}}))], "served as written"),
-        (vec![route(json!({"sessionPersistence": {"idleTimeout": "1m"}}))], "refused, UnsupportedValue"),
+        (vec![route(json!({"sessionPersistence": {"idleTimeout": "1m"}}))], "served with warnings, SessionIgnored"),
+        (vec![route(json!({"sessionPersistence": {"cookie": {"later": 1}}}))], "served with warnings, SessionIgnored"),
         (vec![route(json!({"matches": 1}))], "refused, Invalid: spec.rules[0].matches"),
         (vec![object("TCPRoute", "web", json!({}))], "refused, Invalid: kind"),
         (vec![web(), policy(json!({"targetRefs": [{"kind": "HTTPRoute", "name": "web"}]}))], ignored),

@@ -57,7 +57,7 @@ fn after_any_edit_of_a_neighbour_a_host_is_served_as_after_a_restart() {
     versions[7]["spec"]["tls"] = json!([{"hosts": ["shop.test"]}]);
     for residents in [&residents[..], &residents[..1], &residents[2..]] {
         let with = |objects: &[&serde_json::Value]| {
-            let options = Options { redirects_to_https: true, ..Options::default() };
+            let options = Options::default();
             let mut shop = Shop::empty(options);
             residents.iter().chain(objects.iter().copied()).for_each(|object| add(&mut shop, object.clone()));
             shop

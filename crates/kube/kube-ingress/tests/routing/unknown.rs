@@ -97,7 +97,9 @@ fn an_unknown_field_with_a_value_is_refused_by_name_at_every_level() {
         for level in levels(&object["spec"], "/spec".to_owned()) {
             let valued = [json!("on"), json!(false), json!({"login": [{}]})].map(|value| (value, true));
             let empty = [json!(null), json!(""), json!([]), json!({"a": {}})].map(|value| (value, false));
-            for (value, is_refused) in valued.into_iter().chain(empty) {
+            for (value, is_named) in valued.into_iter().chain(empty) {
+                // Sessions control no access.
+                let is_refused = is_named && !level.contains("sessionPersistence");
                 let mut all = objects();
                 all[index].2.pointer_mut(&level).unwrap()["future"] = value.clone();
                 let (open, status) = outcome(&all);
@@ -111,7 +113,7 @@ fn an_unknown_field_with_a_value_is_refused_by_name_at_every_level() {
                 if *kind != Kind::GatewayClass {
                     let report = check(&all.map(|(_, _, object)| object), Options::default());
                     let verdict = (report.is_any_refused, report.text.contains("future: is unknown"));
-                    assert_eq!(verdict, (is_refused, is_refused), "{case}\n{}", report.text);
+                    assert_eq!(verdict, (is_refused, is_named), "{case}\n{}", report.text);
                 }
             }
             tried += 1;

@@ -8,10 +8,10 @@ use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kube_api::cache::{Entry, Key};
 use kube_api::name::Name;
-use kube_api::names::{AWAKE_UNTIL_ANNOTATION, GUARDS_ANNOTATION, PROFILE_ANNOTATION};
+use kube_api::names::{AWAKE_UNTIL_ANNOTATION, PROFILE_ANNOTATION};
 use kube_api::resource::condition::{Condition, ConditionType, Failure, Reason};
 use kube_api::resource::record::{Meant, Record};
-use kube_api::resource::spec::{SHARED_CLAIM, ScaledService, ServiceRef, Spec, TargetRef};
+use kube_api::resource::spec::{AppAddress, SHARED_CLAIM, ScaledService, ServiceRef, Spec, TargetRef};
 use kube_api::resource::status::{CURRENT_DEFAULTS, Route, Status};
 use kube_api::resource::{Invalid, Labels, Pause, Settings};
 use model::profile::Profile;
@@ -44,8 +44,6 @@ pub struct Scaled {
     /// It may doze, and its workload has replicas. A pod that is missing is then about to be replaced.
     pub(crate) keeps_a_pod: bool,
     pub profile: Profile,
-    /// It has the annotation for guards, which only routes can have.
-    pub has_guards: bool,
     pub ignored_annotations: Vec<String>,
     /// Finds the pods of the bound workload.
     pub(super) pods: Option<PodFilter>,
@@ -57,19 +55,18 @@ impl Entry for Scaled {
     fn new(name: Name, object: ScaledService, _: Option<&Scaled>) -> Scaled {
         let deleting = object.metadata.deletion_timestamp.is_some();
         let profile = object.annotations().get(PROFILE_ANNOTATION).map(|text| Profile::parse(text));
-        let has_guards = object.annotations().contains_key(GUARDS_ANNOTATION);
         let ignored_annotations = Spec::ignored_annotations(object.annotations());
         let pause = object.spec.pause(object.annotations());
         let awake_until = awake_until(object.annotations());
         let Meant { spec, record, awaits_migration } = Meant::of(&object);
         let mut status = object.status.unwrap_or_default().for_object(object.metadata.uid.clone());
-        status.app_address = Some(status.default_app_address());
+        status.app_address = Some(AppAddress::Pod);
         if !awaits_migration && status.defaults.replace(CURRENT_DEFAULTS) < Some(CURRENT_DEFAULTS) {
             // The migration has found further members.
             status.members = status.members.map(|members| members.max(record.replicas_of(&spec.scale_target_ref)));
         }
         let compatible = status.awake_for.as_ref().and(status.condition(&ConditionType::Compatible));
-        let mut settings = Settings::new(&spec, &status);
+        let mut settings = Settings::new(&spec);
         settings.invalid.extend(pause.clone().err());
         settings.invalid.extend(awake_until.clone().err());
         if status.client_affinity {
@@ -88,7 +85,6 @@ impl Entry for Scaled {
         let mut scaled = Scaled {
             profile: profile.unwrap_or_default(),
             why_awake: compatible.map(|condition| condition.message.clone()),
-            has_guards,
             ignored_annotations,
             keeps_a_pod: wants_pods && !settings.revision.doze.is_zero(),
             name,

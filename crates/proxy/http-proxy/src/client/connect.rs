@@ -5,13 +5,14 @@ use crate::net::socket::Socket;
 use crate::net::tls::upstream::UpstreamTls;
 use crate::protocol::cause::Cause;
 use crate::scheduling::wheel::Wheel;
+use nix::sys::socket::{setsockopt, sockopt};
 use runtime::net::fds::{Budget, Taken};
 use runtime::net::keepalive;
 use rustix::io::Errno;
 use rustix::net::{AddressFamily, SocketFlags, SocketType};
 use std::io;
-use std::net::SocketAddr;
-use std::sync::Arc;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
@@ -32,6 +33,8 @@ pub(super) struct Connector {
     pub(super) backlogs: Arc<Backlogs>,
     /// See [`super::Pool::refused`].
     pub(super) refused: Arc<Notify>,
+    /// See [`super::Pool::connect_from`].
+    pub(super) sources: Arc<OnceLock<Box<[IpAddr]>>>,
 }
 
 /// How long connecting goes on.
@@ -113,9 +116,10 @@ impl Connector {
     }
 
     async fn dial_until(&self, address: SocketAddr, deadline: Instant) -> io::Result<TcpStream> {
+        let source = self.sources.get().and_then(|all| all.iter().find(|ip| ip.is_ipv4() == address.is_ipv4()));
         tokio::select! {
             biased;
-            stream = Box::pin(dial(address)) => stream,
+            stream = Box::pin(dial_from(source.copied(), address)) => stream,
             () = self.wheel.sleep_until(deadline) => Err(io::ErrorKind::TimedOut.into()),
         }
     }
@@ -128,6 +132,11 @@ impl Connector {
 /// # Errors
 /// When the connection is refused or no socket can be opened.
 pub async fn dial(address: SocketAddr) -> io::Result<TcpStream> {
+    dial_from(None, address).await
+}
+
+/// `source` applies only to a loopback `address`.
+async fn dial_from(source: Option<IpAddr>, address: SocketAddr) -> io::Result<TcpStream> {
     if !address.ip().is_loopback() {
         return TcpStream::connect(address).await;
     }
@@ -136,6 +145,11 @@ pub async fn dial(address: SocketAddr) -> io::Result<TcpStream> {
     loop {
         let flags = SocketFlags::NONBLOCK | SocketFlags::CLOEXEC;
         let socket = rustix::net::socket_with(family, SocketType::STREAM, flags, None)?;
+        if let Some(source) = source {
+            // A port that `bind` chooses cannot be one in TIME_WAIT, so a busy proxy would run out of them.
+            setsockopt(&socket, sockopt::IpBindAddressNoPort, &true)?;
+            rustix::net::bind(&socket, &SocketAddr::new(source, 0))?;
+        }
         match rustix::net::connect(&socket, &address) {
             Ok(()) | Err(Errno::INPROGRESS) => {}
             Err(error) => return Err(error.into()),

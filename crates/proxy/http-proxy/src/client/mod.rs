@@ -37,7 +37,7 @@ use http::{Request, Response, StatusCode, Version};
 use http1::Http1;
 use http2::Http2;
 use runtime::net::fds::Budget;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, OnceLock};
 use tokio_util::either::Either;
 
@@ -59,7 +59,8 @@ struct Shared {
 impl Pool {
     /// An empty pool whose connections count against `fds`.
     pub(crate) fn new(wheel: Wheel, fds: Budget) -> Pool {
-        let connector = Connector { wheel, fds, backlogs: Arc::default(), refused: Arc::default() };
+        let connector =
+            Connector { wheel, fds, backlogs: Arc::default(), refused: Arc::default(), sources: Arc::default() };
         let shared = Shared {
             http1: Http1::new(connector.clone()),
             http2: Http2::new(connector.clone(), http2::SHARED),
@@ -68,6 +69,12 @@ impl Pool {
             unverified_tls: OnceLock::new(),
         };
         Pool { shared: Arc::new(shared) }
+    }
+
+    /// Makes connections to loopback come from the first of these addresses that has their family. Only the first call
+    /// counts.
+    pub fn connect_from(&self, sources: &[IpAddr]) {
+        self.shared.connector.sources.get_or_init(|| sources.into());
     }
 
     /// Completes once a server has refused a connection since the previous call. For one caller.

@@ -1,4 +1,4 @@
-//! Builds the standard `Forwarded` header (RFC 7239) from `X-Forwarded-*`, for apps that read only the former.
+//! Builds the standard `Forwarded` header (RFC 7239) from `X-Forwarded-*`, as Knative's sidecar does.
 
 use super::fields::{Fields, text};
 use super::host;
@@ -9,18 +9,9 @@ use std::net::Ipv6Addr;
 
 const LINE_BYTES_USUAL: usize = 128;
 
-/// What becomes of a `host` that needs quotes and only repeats `Host`.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum RepeatedHost {
-    Kept,
-    /// Some apps, such as code-server, take the quotes for a part of their name.
-    LeftOut,
-}
-
 /// Adds the header if it is missing or empty and there is data for it. Call it before our own peer is appended, because
 /// the header describes only the earlier hops.
-/// See [`RepeatedHost::LeftOut`] for `omits_quoted_host`.
-pub fn add(fields: &mut Fields, compat: Compat, omits_quoted_host: bool) {
+pub fn add(fields: &mut Fields, compat: Compat) {
     if fields.get(Name::Forwarded).is_some_and(|value| !value.is_empty()) {
         return;
     }
@@ -33,11 +24,11 @@ pub fn add(fields: &mut Fields, compat: Compat, omits_quoted_host: bool) {
         Compat::Strict => {
             let first = first(Name::XForwardedFor).map(|line| line.strip_suffix(',').unwrap_or(line));
             let nodes = first.into_iter().flat_map(|line| line.split(',')).map(str::trim);
-            Hops { nodes, host, proto }.write(compat, false, &mut line);
+            Hops { nodes, host, proto }.write(compat, &mut line);
         }
         Compat::Better => {
             let nodes = nodes(fields.get_all(Name::XForwardedFor).filter_map(text));
-            Hops { nodes, host, proto }.write(compat, omits_quoted_host, &mut line);
+            Hops { nodes, host, proto }.write(compat, &mut line);
         }
     }
     if !line.is_empty() {
@@ -59,21 +50,17 @@ struct Hops<'a, N> {
 
 impl<'a, N: Iterator<Item = &'a str>> Hops<'a, N> {
     /// Writes the header's value, if there is one, to an empty buffer.
-    fn write(mut self, compat: Compat, omits_quoted_host: bool, out: &mut Vec<u8>) {
+    fn write(mut self, compat: Compat, out: &mut Vec<u8>) {
         if let Some(first) = self.nodes.next() {
             write_node(first, compat, out);
         }
         for (name, value) in [("host=", self.host), ("proto=", self.proto)] {
             let Some(value) = value else { continue };
-            let is_quoted = needs_quotes(value, compat);
-            if is_quoted && name == "host=" && omits_quoted_host {
-                continue;
-            }
             if !out.is_empty() {
                 out.push(b';');
             }
             out.extend_from_slice(name.as_bytes());
-            write_value(value, is_quoted, out);
+            write_value(value, compat, out);
         }
         for node in self.nodes {
             out.extend_from_slice(b", ");
@@ -91,7 +78,7 @@ fn write_node(given: &str, compat: Compat, out: &mut Vec<u8>) {
     } else if has_colon && let Ok(address) = given.parse::<Ipv6Addr>() {
         let _ = write!(out, "\"[{address}]\"");
     } else {
-        write_value(given, needs_quotes(given, compat), out);
+        write_value(given, compat, out);
     }
 }
 
@@ -101,8 +88,8 @@ fn needs_quotes(value: &str, compat: Compat) -> bool {
     compat != Compat::Strict && !value.bytes().all(|byte| TOKEN_BYTES[usize::from(byte)])
 }
 
-fn write_value(given: &str, is_quoted: bool, out: &mut Vec<u8>) {
-    if !is_quoted {
+fn write_value(given: &str, compat: Compat, out: &mut Vec<u8>) {
+    if !needs_quotes(given, compat) {
         return out.extend_from_slice(given.as_bytes());
     }
     out.push(b'"');

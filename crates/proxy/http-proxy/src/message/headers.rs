@@ -2,7 +2,6 @@
 
 use super::address::AddressText;
 use super::fields::{self, Fields, has_token};
-use super::forwarded::{self, RepeatedHost};
 use super::name::{Name, Names};
 use super::request::RequestHead;
 use super::trust::Trust;
@@ -186,15 +185,10 @@ pub(crate) fn keep_alive_timeout(fields: &Fields) -> Option<Duration> {
 
 /// The sidecar's changes towards the app, except for [`add_peer`].
 #[inline]
-pub fn to_app(head: &mut RequestHead, compat: Compat, repeated_host: RepeatedHost) {
+pub fn to_app(head: &mut RequestHead, compat: Compat) {
     const HIDDEN: Names = Names::of(&[Name::Offer, Name::AwaitSlot, Name::Secret]).and(REVISION);
     head.restore_host();
     head.is_https = false;
-    if head.has(ORIGIN) {
-        let omits_quoted_host =
-            repeated_host == RepeatedHost::LeftOut && head.get(Name::XForwardedHost) == Some(head.host_bytes());
-        forwarded::add(head, compat, omits_quoted_host);
-    }
     // An app that echoes headers would otherwise let a client take a lease.
     head.remove(if compat == Compat::Better { HIDDEN.with(Name::Lease) } else { HIDDEN });
     strip_hop_by_hop(head);

@@ -159,8 +159,7 @@ reason_codes! {
     /// The service's pods cannot start.
     ///
     /// On one machine, the command or its sidecar could not be run, or three starts in a row failed. On Kubernetes,
-    /// every pod has a container that cannot start, or no pod could be created for 20 s. In a cluster, the response
-    /// tells any client the container's name and the cause, such as `ImagePullBackOff`.
+    /// every pod has a container that cannot start, or no pod could be created for 20 s.
     ///
     /// A dependency that cannot start has the same effect. Zeroscale keeps retrying, so it needs no restart.
     ///
@@ -351,7 +350,8 @@ reason_codes! {
     /// The route has an access check that cannot be enforced.
     ///
     /// The route refuses all requests, so that none skips the check. Its guards are invalid, its password file or
-    /// Secret cannot be read, or its Ingress has an unsupported annotation that may control access.
+    /// Secret cannot be read, or its Ingress has an unsupported annotation that may control access. Guards on a Service
+    /// or a ScaledService, where they are not read, have the same effect.
     ///
     /// Retry: after the route is corrected
     ///
@@ -364,6 +364,9 @@ reason_codes! {
     /// The route's `allow` and `deny` lists are compared with the connection's peer. Behind a trusted proxy, they are
     /// compared with the last address in `X-Forwarded-For` that is not a trusted proxy. On one machine, they refuse an
     /// unlisted local proxy and other users' programs, whose clients are unknown.
+    ///
+    /// An activator also refuses its own node where the workload's NetworkPolicy does not admit that. See
+    /// docs/kubernetes/security.md#networkpolicies.
     ///
     /// Retry: no
     ///

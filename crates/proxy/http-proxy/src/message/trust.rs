@@ -154,19 +154,31 @@ impl Trust {
         let first = lines.next().unwrap_or_default();
         // A service's port leaves the lines as they came, and a proxy may have added its entry as a line of its own.
         let list = lines.fold(Cow::Borrowed(first), |list, line| [&list, line].join(&b',').into());
-        last_untrusted(&list, &self.proxies).unwrap_or(peer)
+        last_untrusted(&list, &self.proxies).map_or(peer, |(client, _)| client)
+    }
+
+    /// Removes what precedes [`Trust::client`] in `X-Forwarded-For`, because the client has written that itself. The
+    /// header must be one line that ends with the peer.
+    pub fn drop_claims(&self, peer: IpAddr, head: &mut RequestHead) {
+        let Some(list) = head.get(Name::XForwardedFor).filter(|_| self.is_listed_proxy(peer)) else { return };
+        let entries = last_untrusted(list, &self.proxies).map_or(1, |(_, entries)| entries);
+        if let Some(claims) = list.rsplitn(entries + 1, |byte| *byte == b',').nth(entries) {
+            let attested = list[claims.len() + 1..].trim_ascii().to_vec();
+            head.set(Name::XForwardedFor, &attested);
+        }
     }
 }
 
-/// Stops at an entry that is no address, because what precedes it cannot be attributed.
-fn last_untrusted(list: &[u8], proxies: &Ranges) -> Option<IpAddr> {
+/// Also returns the number of entries from that one on. Stops at an entry that is no address, because what precedes it
+/// cannot be attributed.
+fn last_untrusted(list: &[u8], proxies: &Ranges) -> Option<(IpAddr, usize)> {
     let parse = |entry: &[u8]| {
         let entry = str::from_utf8(entry).ok()?.trim();
         let address = entry.parse().or_else(|_| entry.parse().map(|with_port: SocketAddr| with_port.ip())).ok()?;
         Some(IpAddr::to_canonical(&address))
     };
-    let entries = list.rsplit(|byte| *byte == b',').map_while(parse);
-    entries.reduce(|nearer, farther| if proxies.contains(nearer) { farther } else { nearer })
+    let entries = list.rsplit(|byte| *byte == b',').map_while(parse).zip(1..);
+    entries.reduce(|nearer, farther| if proxies.contains(nearer.0) { farther } else { nearer })
 }
 
 /// The unspecified address, used if a peer's address is unavailable.
@@ -216,8 +228,8 @@ mod tests {
     }
 
     #[test]
-    fn the_client_is_the_last_untrusted_address() {
-        let proxies = "10.0.0.0/8".parse().unwrap();
+    fn the_client_is_the_last_untrusted_address_and_its_own_claims_are_dropped() {
+        let proxies: Ranges = "10.0.0.0/8".parse().unwrap();
         for (list, client) in [
             ("192.0.2.1, 10.0.0.1", "192.0.2.1"),
             ("198.51.100.9, 192.0.2.1,10.0.0.2, 10.0.0.1", "192.0.2.1"),
@@ -226,7 +238,14 @@ mod tests {
             ("10.0.0.7, 10.0.0.1", "10.0.0.7"),
             ("192.0.2.1, unknown, 10.0.0.1", "10.0.0.1"),
         ] {
-            assert_eq!(last_untrusted(list.as_bytes(), &proxies), client.parse().ok(), "{list}");
+            let trust = Trust { peers: Ranges::nobody(), proxies: proxies.clone() };
+            let peer = IpAddr::from([10, 0, 0, 1]);
+            let request = http::Request::builder().header("x-forwarded-for", list).body(()).unwrap();
+            let mut head = RequestHead::from(&request.into_parts().0);
+            trust.drop_claims(peer, &mut head);
+            assert_eq!(trust.client(peer, &head).to_string(), client, "{list}");
+            let kept = str::from_utf8(head.get(Name::XForwardedFor).unwrap()).unwrap();
+            assert!(list.ends_with(kept) && kept.trim_start_matches('[').starts_with(client), "{list}: {kept}");
         }
     }
 }

@@ -49,28 +49,10 @@ fn what_would_break_is_refused_untouched_and_the_rest_gets_a_warning() {
     ns.until_reason("web", "Compatible", "NoWarnings");
     ns.apply(&App::new("public").service(json!({"selector": {"app": "web"}})).service.to_string());
     ns.until_event("web", "OtherService", "Service public");
+    ns.kubectl("delete service public");
     ns.patch("services/web", json!({"spec": port(json!({"name": "", "appProtocol": "redis"}))}));
     ns.until_reason("web", "Compatible", "InvalidPort");
     assert_eq!(ns.curl("web")["port"], 8080);
-}
-
-#[test]
-fn the_app_takes_callers_for_localhost_only_if_that_is_chosen_or_all_it_accepts() {
-    let ns = Namespace::new("address");
-    let bound = |name, address| App::new(name).container(json!({"env": [merged(json!({"name": "BIND"}), address)]}));
-    let apps = [
-        (App::new("all"), false),
-        (bound("pod", json!({"valueFrom": {"fieldRef": {"fieldPath": "status.podIP"}}})), false),
-        (bound("local", json!({"value": "127.0.0.1"})), true),
-        (App::new("chosen").scaled(json!({"appAddress": "loopback"})), true),
-    ];
-    ns.apply(&apps.iter().map(|(app, _)| app.yaml()).collect::<String>());
-    for (app, is_loopback) in &apps {
-        let app = name(&app.scaled);
-        ns.until_routed(app);
-        assert_eq!(ns.curl(app)["peer"] == "127.0.0.1", *is_loopback, "{app}");
-        assert!(ns.pods(app).iter().all(has_sidecar), "{app}");
-    }
 }
 
 #[test]

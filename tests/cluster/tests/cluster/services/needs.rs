@@ -88,7 +88,7 @@ fn a_new_template_is_tried_with_its_database_and_one_that_cannot_start_is_named(
     ns.apply(&App::new("db").worker().container(json!({"image": "localhost/zeroscale-test/missing:1"})).yaml());
     let response = ns.exec("curl -sS -i --max-time 120 web");
     assert_contains(&response, "start_failed");
-    assert_contains(&response, "it needs db, which cannot start");
+    assert!(!response.contains("needs db"), "{response}");
     assert_contains(&ns.until_reason("web", "Active", "StartFailed"), "it needs db, which cannot start");
 
     ns.patch("scaledservices/db", json!({"spec": {"needs": [{"selector": {}, "ready": true}]}}));

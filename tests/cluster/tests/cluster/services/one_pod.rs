@@ -25,16 +25,19 @@ fn a_running_app_stays_one_pod_sleeps_unaided_and_gets_more_by_the_printed_line(
     assert_contains(&report, line);
 
     let old = name(&ns.pods("web")[0]).to_owned();
-    // These clients keep their connections from before the adoption, so the service seems idle while they call.
-    let report = ns.during("kept http://web/10", || {
-        ns.apply(&app.scaled.to_string());
-        until("a pod with the sidecar", || {
-            let pods = ns.pods("web");
-            assert!(pods.iter().filter(|pod| is_ready(pod)).count() <= 1, "a spare pod");
-            pods.iter().any(|pod| name(pod) != old && is_ready(pod))
-        });
+    // This client keeps its connection from before the adoption, so the service seems idle while it calls.
+    let calls = "curl --rate 4/s -s -m 30 -d x -o /dev/null -w %{stderr}%{http_code}, web/10?[1-200]";
+    ns.exec(&format!("busybox sh -c 'busybox setsid {calls} >/dev/null 2>/tmp/codes </dev/null &'"));
+    let codes = || Vec::from_iter(ns.exec("busybox cat /tmp/codes").split_terminator(',').map(str::to_owned));
+    until("the first response", || !codes().is_empty());
+    ns.apply(&app.scaled.to_string());
+    until("a pod with the sidecar", || {
+        let pods = ns.pods("web");
+        assert!(pods.iter().filter(|pod| is_ready(pod)).count() <= 1, "a spare pod");
+        pods.iter().any(|pod| name(pod) != old && is_ready(pod))
     });
-    assert_none_lost("replacing the only pod", &report);
+    until("the last response", || codes().len() == 200);
+    assert_eq!(codes(), ["200"; 200]);
     assert_contains(&ns.until_reason("web", "Ready", "Managed"), line);
     assert_contains(&ns.why("web"), line);
 

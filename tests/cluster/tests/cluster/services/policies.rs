@@ -124,6 +124,8 @@ fn callers_get_the_same_result_on_every_path_under_policies() {
     ns.until_pods("pod", 0);
     ns.kubectl("delete networkpolicies pod pod-activators block");
     ns.until_reason("pod", "Compatible", "PolicyBlocksActivators");
+    until("no caller", || (0..3).all(|caller| call("block", caller).is_none()));
+    ns.patch("scaledservices/block", json!({"spec": {"acknowledge": ["policy-bypassed"]}}));
     until("every caller", || (0..3).all(|caller| call("block", caller).is_some()));
     assert!((0..3).all(|caller| call("pod", caller).is_none()) && ns.pods("pod").is_empty());
 }
@@ -143,4 +145,32 @@ fn a_charts_policy_that_arrives_after_the_sidecar_cuts_nobody_off_under_policies
     ns.kubectl("rollout status deployment/web --timeout 2m");
     assert!(!ns.until_pods("web", 2).iter().any(has_sidecar));
     ns.curl("web");
+}
+
+#[test]
+fn an_activators_node_is_admitted_only_as_it_would_be_without_us_under_policies_on_several_nodes() {
+    let ns = Namespace::new("node");
+    let hosts = Vec::from_iter(replicas("activator").iter().map(|pod| node_of(pod).to_owned()));
+    let free = ["n1", "n2", "n3"].into_iter().find(|node| hosts.iter().all(|host| host != node)).unwrap();
+    let activators =
+        json!({"namespaceSelector": {}, "podSelector": {"matchLabels": {"app.kubernetes.io/component": "activator"}}});
+    let address = sh(&format!("kubectl get node {} -o jsonpath={{.status.addresses[0].address}}", hosts[0]));
+    let block = json!({"ipBlock": {"cidr": format!("{address}/32")}});
+    for (app, node, peer, acknowledged, is_served) in [
+        ("denied", free, front(), json!([]), false),
+        ("beside", &hosts[0], front(), json!([]), true),
+        ("block", free, block, json!([]), true),
+        ("chosen", free, front(), json!(["node-callers"]), true),
+    ] {
+        ns.apply(&policy(app, json!({"app": app}), json!([{"from": [peer, activators]}])));
+        ns.apply(&App::new(app).on_node(node).scaled(json!({"acknowledge": acknowledged})).yaml());
+        ns.until_reason(app, "Ready", "Managed");
+        let activator = replicas("activator").into_iter().find(|pod| node_of(pod) == hosts[0]).unwrap();
+        let url = format!("{}:{}", text(&activator["status"]["podIP"]), ns.status(app)["binding"]["activatorPort"]);
+        for state in ["asleep", "awake"] {
+            let response = sh(&format!("tests/cluster/node {} exec {} curl -si -m 120 {url}", own_node(), hosts[0]));
+            assert_eq!(response.contains("address_denied"), !is_served, "{app}, {state}: {response}");
+            assert_eq!(response.starts_with("HTTP/1.1 200"), is_served, "{app}, {state}: {response}");
+        }
+    }
 }

@@ -3,7 +3,7 @@
 use crate::support::*;
 
 #[test]
-fn held_callers_learn_the_cause_and_a_fix_recovers() {
+fn held_callers_are_told_no_cause_the_owner_is_and_a_fix_recovers() {
     let ns = Namespace::new("broken");
     let cases = [
         ("pull", json!({"image": "127.0.0.1:1/missing:1", "imagePullPolicy": "Always"}), "ImagePullBackOff"),
@@ -13,7 +13,7 @@ fn held_callers_learn_the_cause_and_a_fix_recovers() {
         ns.deploy(&App::new(app).container(container));
         let response = ns.exec(&format!("curl -si --max-time 100 {app}"));
         assert_contains(&response, "start_failed");
-        assert_contains(&response, cause);
+        assert!(!response.contains(cause), "{response}");
         assert_contains(&ns.until_reason(app, "Active", "StartFailed"), cause);
         ns.patch(&format!("deployments/{app}"), json!({"spec": {"template": {"spec": pod_spec(json!({}))}}}));
         until("recovery", || ns.try_exec(&format!("curl -sf {app}"), b"").is_ok());

@@ -148,6 +148,27 @@ fn the_crash_of_a_services_only_activator_refuses_no_connection_on_own_node() {
 
 #[test]
 #[ignore = "slow: runs with --slow, or by name"]
+fn a_rollout_on_the_direct_path_loses_nothing_and_gets_its_sidecars_while_the_leader_hangs_on_own_node() {
+    // The standby must not take over meanwhile.
+    helm_upgrade("--set leaderElection.leaseDuration=300s,leaderElection.renewDeadline=290s");
+    let ns = Namespace::new("hung-leader");
+    ns.deploy_two_pods();
+    ns.switch_to("direct");
+    let hung = leader().unwrap();
+    let report = ns.under_load(|| {
+        while_paused(&hung, "autoscaler", || {
+            ns.kubectl("rollout restart deploy/web");
+            ns.kubectl("rollout status deploy/web --timeout 150s");
+            assert!(ns.until_pods("web", 2).iter().all(has_sidecar));
+            assert_eq!(name(&leader().unwrap()), name(&hung));
+        });
+    });
+    helm_upgrade("");
+    assert_none_lost("a rollout while the leader hangs", &report);
+}
+
+#[test]
+#[ignore = "slow: runs with --slow, or by name"]
 fn control_plane_outages_lose_nothing_on_own_node() {
     until_settled();
     let ns = Namespace::new("outage");

@@ -36,7 +36,8 @@ fn each_refusal_is_foreseen_in_the_controllers_words() {
 fn a_namespace_shows_what_adoption_would_change_also_to_its_tenant() {
     install();
     let ns = Namespace::without_client("preview", json!({}));
-    let app = App::new("web").service(json!({"internalTrafficPolicy": "Local"}));
+    let mut app = App::new("web");
+    app.service["metadata"]["annotations"] = json!({"service.kubernetes.io/topology-mode": "Auto"});
     ns.apply(&format!("{}\n{}\n{}", app.service, app.workload, App::new("worker").workload));
     let report = ns.check("").unwrap();
     println!("{report}");
@@ -57,9 +58,9 @@ fn a_namespace_shows_what_adoption_would_change_also_to_its_tenant() {
     let of_tenant = ns.check_as("tenant", "").unwrap();
     assert_contains(&of_tenant, "unchecked  you may not read nodes");
     ns.apply(&app.scaled.to_string());
-    let warning = ns.until_reason("web", "Compatible", "LocalTrafficPolicy");
+    let warning = ns.until_reason("web", "Compatible", "TopologyIgnored");
     for report in [report, of_tenant] {
-        assert_contains(&report, &format!("warning    LocalTrafficPolicy: {warning}\n"));
+        assert_contains(&report, &format!("warning    TopologyIgnored: {warning}\n"));
     }
 }
 

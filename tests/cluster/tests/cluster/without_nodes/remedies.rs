@@ -120,6 +120,8 @@ fn remedies_for_ports_are_accepted() {
         "gets TLS by the annotation nginx.ingress.kubernetes.io/backend-protocol of Ingress secure",
     );
 
+    let listed = "additionalPorts: [{port: a}]";
+    let on_host = json!({"ports": [{"containerPort": 8080, "hostPort": 81}]});
     let mut annotated = new();
     annotated.app.service["metadata"]["annotations"] = json!({"konghq.com/protocol": "https"});
     let entry_without_port = new().with_service(json!({"ports": service_ports("https:443 web:80")}));
@@ -150,10 +152,11 @@ fn remedies_for_ports_are_accepted() {
             case
         }),
         ("remove that annotation", annotated, |_, _| Case::new()),
-        ("OtherPort", new().ports("http:80 metrics:9090"), PASTE_ALL),
         ("OtherPort", paste(new().ports("http:80 grpc:81 main:82"), &["service: {port: 80}"]), PASTE_FIRST),
+        ("OtherPort", paste(new().ports("http:80 a:81 b:82"), &["service: {port: 80}", listed]), PASTE_FIRST),
         ("OtherPort", paste(new().ports("http:80 grpc:81"), &["service: {port: 80}"]), PASTE_LAST),
         ("OtherPort", paste(new().ports("http:80 https:443 ssh:22"), &["service: {port: 80}"]), PASTE_ALL),
+        ("the host port 81", new().app(|app| app.container(on_host)), PASTE_ALL),
     ];
     assert_remedied(&ns, cases);
 }
@@ -167,8 +170,8 @@ fn another_service_is_advised_for_additional_ports_only_if_it_is_accepted_there(
     let only_main_port = json!({"ports": [{"port": 8080}, {"port": 8012}]});
     let cases = [
         (other("a:80", json!({})), true),
-        (other("https:443 http:80 grpc:81", json!({})), true),
-        (other("a:80", json!({"clusterIP": "None"})), false),
+        (other("http:80 grpc:81 metrics:9090", json!({})), true),
+        (other("https:443 http:80", json!({})), false),
         (other("redis:6379", json!({})), false),
         (other("a:81", json!({})).with_rule(only_main_port), false),
         (
@@ -182,7 +185,44 @@ fn another_service_is_advised_for_additional_ports_only_if_it_is_accepted_there(
         let lines = case.check(&ns);
         assert_eq!(lines.iter().any(|line| line.contains("additionalPorts")), *is_listable, "{lines:#?}");
     }
-    assert_remedied(&ns, cases.into_iter().map(|(case, _)| ("OtherService", case, PASTE_ALL)).collect());
+    assert_remedied(&ns, cases.into_iter().map(|(case, _)| ("OtherService", case, PASTE_FIRST)).collect());
+    for uncounted in [other("a:80", json!({"clusterIP": "None"})), other("http-metrics:9090 health:9091", json!({}))] {
+        assert_contains(&uncounted.check(&ns).join("\n"), "follow the load from 0 to 1");
+    }
+}
+
+#[test]
+fn what_would_cut_off_callers_or_admit_others_is_refused_until_its_remedy_is_followed() {
+    install();
+    let ns = namespace("callers");
+    let service = |spec: Value| Case::new().app(|app| app.service(spec));
+    let calling = |rule: Value| {
+        let spec =
+            json!({"podSelector": {"matchLabels": {"app": "front"}}, "policyTypes": ["Egress"], "egress": [rule]});
+        object("networking.k8s.io/v1", "NetworkPolicy", "front", spec)
+    };
+    let with_caller = || Case::new().with(calling(json!({"to": [{"podSelector": {"matchLabels": {"app": "web"}}}]})));
+    let mut from_elsewhere =
+        calling(json!({"to": [{"namespaceSelector": {}, "podSelector": {"matchLabels": {"app": "web"}}}]}));
+    from_elsewhere["metadata"]["namespace"] = "default".into();
+    let add_egress_rule: Follow = |mut case, message| {
+        let rule = parse(&message[message.find('{').unwrap()..=message.rfind('}').unwrap()]);
+        case.others[0]["spec"]["egress"].as_array_mut().unwrap().push(rule);
+        case
+    };
+    let cases: Vec<(_, _, Follow)> = vec![
+        ("refused    LocalTrafficPolicy", service(json!({"internalTrafficPolicy": "Local"})), PASTE_ALL),
+        (
+            "refused    LocalTrafficPolicy",
+            service(json!({"type": "NodePort", "externalTrafficPolicy": "Local"})),
+            PASTE_ALL,
+        ),
+        ("refused    NotReadyAddresses", service(json!({"publishNotReadyAddresses": true})), PASTE_ALL),
+        ("refused    PolicyBlocksCallers", with_caller(), PASTE_ALL),
+        ("refused    PolicyBlocksCallers", with_caller(), add_egress_rule),
+        ("refused    PolicyBlocksCallers", Case::new().with(from_elsewhere), add_egress_rule),
+    ];
+    assert_remedied(&ns, cases);
 }
 
 #[test]

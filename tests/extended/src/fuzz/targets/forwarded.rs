@@ -69,7 +69,7 @@ fn fields(input: &[u8]) -> HeaderMap {
 
 fn add(map: &mut HeaderMap, compat: Compat) {
     let mut fields = Fields::from_map(map);
-    forwarded::add(&mut fields, compat, false);
+    forwarded::add(&mut fields, compat);
     *map = fields.to_map();
 }
 

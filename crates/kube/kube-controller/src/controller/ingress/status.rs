@@ -79,7 +79,6 @@ pub(super) fn gateway(
         listeners.push(listener_status(gateway, listener, routes));
         problems.extend(listener.rejected.iter().chain(&listener.unresolved).cloned());
     }
-    problems.extend(gateway.source.warning.clone());
     problems.extend(service_error.clone());
 
     let unprogrammed = service_error.or_else(|| gateway_unprogrammed(gateway));

@@ -223,11 +223,7 @@ fn a_narrow_selector_is_honoured_and_its_pods_are_kept() {
         ("a contradiction", Model::at(2, Direct).selector(json!({"app": "typo"})), ""),
     ]);
     let unmatched = Model::at(2, Direct).selector(json!({"app": "web", "role": "gone"}));
-    let released = unmatched.clone().with(|model| model.object["status"]["appAddress"] = Value::Null);
-    check([
-        ("no pod has it", unmatched, "0: -ours, 0: slice 10.0.1.1"),
-        ("an earlier release ignored it", released, ""),
-    ]);
+    check([("no pod has it", unmatched, "0: -ours, 0: slice 10.0.1.1")]);
     let new = Model::new().pods(&labelled("role", "primary"));
     let new = new.with(|model| model.service["spec"]["selector"]["role"] = "primary".into()).run(3);
     assert!(new.object["status"]["serviceSelector"].is_object() && !new.slices.contains_key(OURS));
@@ -241,7 +237,7 @@ fn a_bound_service_gets_one_warning_for_each_cause_and_keeps_running() {
     let annotated = |key: &str, value: &str| json!({"metadata": {"annotations": {key: value}}});
     for (change, reason) in [
         (annotated("argo-rollouts.argoproj.io/managed-by-rollouts", "web"), "ManagedService"),
-        (json!({"spec": {"internalTrafficPolicy": "Local"}}), "LocalTrafficPolicy"),
+        (annotated("zeroscale.dev/guards", "allow: 192.0.2.1"), "RouteClosed"),
         (json!({"spec": {"trafficDistribution": "PreferClose"}}), "TopologyIgnored"),
         (annotated("service.kubernetes.io/topology-mode", "Auto"), "TopologyIgnored"),
     ] {
@@ -347,10 +343,10 @@ fn a_deletion_that_is_denied_a_write_says_so_and_ends_after_a_minute() {
 }
 
 #[test]
-fn only_a_binding_of_an_earlier_release_defaults_to_loopback() {
+fn no_binding_defaults_to_loopback_after_a_rollback() {
     assert_eq!(Model::at(1, Direct).object["status"]["appAddress"], "pod");
     let released = Model::at(1, Direct).with(|model| model.object["status"]["appAddress"] = Value::Null);
-    assert_eq!(released.run(1).object["status"]["appAddress"], "loopback");
+    assert_eq!(released.run(1).object["status"]["appAddress"], "pod");
 }
 
 #[test]
@@ -359,12 +355,42 @@ fn a_silent_pod_ends_the_direct_path_and_gets_a_condition_if_that_lasts() {
     for (has_lasted, path, reason) in
         [(Some(false), "activator", "Serving"), (Some(true), "activator", "StatsMissing"), (None, "direct", "Serving")]
     {
-        let silent_pod = has_lasted.map(|has_lasted| model::service::SilentPod { name: "web-0".into(), has_lasted });
+        let silent_pod = has_lasted.map(|has_lasted| model::service::SilentPod {
+            name: "web-0".into(),
+            has_lasted,
+            is_awaited: false,
+        });
         model.progress.order.as_mut().unwrap().silent_pod = silent_pod;
         model = model.run(1);
         let status = &model.object["status"];
         assert_eq!((&status["path"], &status["state"]), (&json!(path), &json!("Awake")));
         assert_eq!(model.condition("Active").0, reason);
+    }
+}
+
+#[test]
+fn a_standby_lists_the_activators_only_where_a_listed_pod_has_stopped() {
+    let stopping = json!({"metadata": {"deletionTimestamp": "2027-01-01T00:00:00Z"}});
+    for (path, change, expected) in
+        [(Direct, json!({}), "10.0.0.0"), (Direct, stopping.clone(), "10.0.1.1"), (Activator, stopping, "10.0.1.1")]
+    {
+        let mut model = Model::at(2, path).with(|model| model.pod_changes = vec![json!({}), change.clone()]);
+        let object = &from_value(model.object.clone()).unwrap();
+        let scaled = &*entry::<Scaled>("web", model.object.clone());
+        let writes = route::without_leader(&model.inputs(object, scaled));
+        assert_eq!(writes.is_empty(), path == Activator || change == json!({}), "{path:?} {change}");
+        model.carry_out(|_| Plan::of(writes)).unwrap();
+        assert_eq!(model.slices.values().flat_map(|slice| addresses(slice, "ready")).next().unwrap(), expected);
+    }
+}
+
+#[test]
+fn a_pod_whose_first_stat_is_awaited_leaves_the_path_as_it_is() {
+    for (path, expected) in [(Activator, "activator"), (Direct, "direct")] {
+        let mut model = Model::at(2, path).order(2, Direct);
+        let pod = model::service::SilentPod { name: "web-0".into(), has_lasted: false, is_awaited: true };
+        model.progress.order.as_mut().unwrap().silent_pod = Some(pod);
+        assert_eq!(model.run(2).object["status"]["path"], expected);
     }
 }
 

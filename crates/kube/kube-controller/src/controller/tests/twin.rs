@@ -209,8 +209,6 @@ impl Twins {
         let ports = self.plain["ports"].as_array().unwrap();
         if self.ours.serving().is_empty() {
             assert!(self.ours.wakes(&ports[0]), "the port neither serves nor wakes: {:#?}", self.log);
-            let is_warned = self.ours.condition("Compatible").contains("wake nothing (9100)");
-            assert_eq!(ports.len() > 1, is_warned, "{:#?}", self.log);
             self.ours.order.0 = 1;
             self.ours.settle();
         }

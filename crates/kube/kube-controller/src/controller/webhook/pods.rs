@@ -147,7 +147,9 @@ fn avoiding(mut pod: Value, nodes: BTreeSet<String>) -> Value {
         let other = |node| json!({"key": "metadata.name", "operator": "NotIn", "values": [node]});
         let term = json!({"weight": 100, "preference": {"matchFields": nodes.iter().map(other).collect::<Value>()}});
         let terms = &mut pod["spec"]["affinity"]["nodeAffinity"]["preferredDuringSchedulingIgnoredDuringExecution"];
-        push(terms, term);
+        if !terms.as_array().is_some_and(|terms| terms.contains(&term)) {
+            push(terms, term);
+        }
     }
     pod
 }

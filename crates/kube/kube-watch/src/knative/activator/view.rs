@@ -33,6 +33,7 @@ impl Inputs<'_> {
             private_service: private_service.map(SocketAddr::from),
             activators: self.activators().iter().map(|address| address.to_string().into()).collect(),
             trust_probe: self.revision.sidecar_knows_readiness,
+            barred: None,
         };
         ServiceView { pods: self.pods(port), network, ..ServiceView::new(Arc::new(spec(self.revision)), SINCE) }
     }
