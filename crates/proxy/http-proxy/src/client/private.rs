@@ -18,6 +18,7 @@ impl PrivatePool {
     pub(crate) fn beside(shared: &Pool) -> PrivatePool {
         let connector = &shared.shared.connector;
         let pool = Pool::new(connector.wheel.clone(), connector.fds.clone());
+        connector.sources.get().inspect(|sources| pool.connect_from(sources));
         let dropped = CancellationToken::new();
         tokio::spawn(maintain(pool.clone(), dropped.clone()));
         PrivatePool { pool, _in_use: dropped.drop_guard() }

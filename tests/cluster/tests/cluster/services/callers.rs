@@ -36,10 +36,13 @@ fn an_app_takes_a_caller_for_a_local_one_only_if_that_is_chosen() {
     for (app, seen) in &apps {
         let app = name(&app.scaled);
         ns.until_routed(app);
-        let response = ns.exec(&format!("curl -sSf -m 120 {app}"));
-        let pod = ns.pods(app).remove(0);
+        // A login gets connections of its own.
+        let call = |flags| ns.exec(&format!("curl -sSf -m 120 {flags} {app}"));
+        let responses = ["", "-H 'Authorization: NTLM x'"].map(call);
+        let pod = ns.until_pods(app, 1).remove(0);
         assert!(has_sidecar(&pod), "{app}");
-        assert_contains(&response, &seen.replace("POD", text(&pod["status"]["podIP"])));
+        let seen = seen.replace("POD", text(&pod["status"]["podIP"]));
+        responses.iter().for_each(|response| assert_contains(response, &seen));
     }
 }
 
@@ -48,7 +51,7 @@ fn a_running_app_is_asked_whether_it_speaks_clear_http() {
     let ns = Namespace::new("asked");
     let tls = "server { listen 8080 ssl; ssl_certificate /tmp/pem; ssl_certificate_key /tmp/pem; return 200 ok; }";
     let secure = ns.start_plain(nginx("secure", tls));
-    ns.apply_refused(&secure.scaled.to_string(), "secure", "InvalidPort");
+    ns.apply(&secure.scaled.to_string());
     assert_contains(&ns.until_reason("secure", "Ready", "InvalidPort"), "has responded in TLS");
     assert_eq!(ns.exec("curl -sSk -m 20 https://secure:80"), "ok");
     for (name, listen) in [("one", "8080"), ("two", "8080 http2")] {
