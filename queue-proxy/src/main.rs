@@ -5,6 +5,7 @@
 mod flags;
 mod startup;
 
+use http_proxy::admission::memory;
 use http_proxy::net::tls::Acceptor;
 use http_proxy::server::worker::Worker;
 use model::duration;
@@ -13,6 +14,7 @@ use queue_proxy::process_log::ProcessLog;
 use queue_proxy::{Links, Sockets};
 use request_telemetry::config::Metrics;
 use request_telemetry::{Component, Sending, Setup};
+use runtime::cgroup;
 use runtime::config::env::help_or_version;
 use runtime::net::fds::{self, Budget};
 use runtime::net::listen::{listen, warn_if_public};
@@ -95,6 +97,8 @@ async fn serve(Startup { settings, warnings }: Startup) -> ExitCode {
         Ok((_limit, budget)) => budget,
         Err(_) => Budget::unlimited(),
     };
+    // The rest is for the program, the kernel's sockets and what the allocator keeps.
+    memory::set_limit(cgroup::memory_limit().unwrap_or_else(|| cgroup::machine_bytes() / 4) / 16 * 11);
     let shutdown = Shutdown::new();
     let worker = Worker::here(&shutdown, fd_budget);
     let links = Links { stats: None, observer: telemetry.observer.clone(), worker };

@@ -1,13 +1,13 @@
 //! Activators that share pods: a request for a full pod takes the next free slot on any pod. A separate
 //! binary, because it reads process-wide metrics.
 
-use http_proxy::client::AppProtocol;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 use tests::support::wire::{dual, h1, h2c};
 use tests::support::*;
 use tokio::net::TcpStream;
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, Notify};
 use tokio::time::{Instant, timeout};
 
 /// In paused time. A request that waited for a long poll or a backoff to end would take longer.
@@ -212,13 +212,21 @@ async fn an_activators_requests_get_their_turns_at_a_pod_that_direct_callers_kee
 }
 
 /// Lengths around each limit on the bodies that the activator keeps.
-const BODY_LENGTHS: [usize; 7] = [1000, 16 << 10, (16 << 10) + 1, 64 << 10, (64 << 10) + 1, 256 << 10, (256 << 10) + 1];
+const BODY_LENGTHS: [usize; 8] =
+    [1000, 16 << 10, (16 << 10) + 1, 64 << 10, (64 << 10) + 1, 256 << 10, (256 << 10) + 1, 1200 << 10];
+const UPLOADS: [Upload; 6] =
+    [Upload::InOnePiece, Upload::AfterItsHead, Upload::Chunked, Upload::Http2, Upload::NoLength, Upload::SmallFrames];
 
 #[derive(Clone, Copy, Debug)]
 enum Upload {
     InOnePiece,
     AfterItsHead,
+    Chunked,
     Http2,
+    /// In HTTP/2, as by gRPC.
+    NoLength,
+    /// The same, in more frames than are kept apart.
+    SmallFrames,
 }
 
 fn numbers(length: usize) -> String {
@@ -239,41 +247,65 @@ async fn upload(activator: SocketAddr, how: Upload, body: String) -> u16 {
             }
             client.response().await.unwrap().status
         }
-        Upload::Http2 => {
+        Upload::Chunked => {
+            let head = "POST / HTTP/1.1\r\nhost: a\r\ntransfer-encoding: chunked\r\n\r\n";
+            let request = format!("{head}{:x}\r\n{body}\r\n0\r\n\r\n", body.len());
+            h1::fetch(activator, request.as_bytes()).await.unwrap().status
+        }
+        Upload::Http2 | Upload::NoLength | Upload::SmallFrames => {
             let mut head = h2c::request("POST", "/");
-            head.headers_mut().insert("content-length", body.len().into());
+            if matches!(how, Upload::Http2) {
+                head.headers_mut().insert("content-length", body.len().into());
+            }
             let client = h2c::Client::open(activator).await.unwrap();
             let (response, mut stream) = client.begin(head, false).await.unwrap();
-            stream.send_data(body.into(), true).unwrap();
+            let mut body = bytes::Bytes::from(body);
+            for _ in 0..if matches!(how, Upload::SmallFrames) { 5000.min(body.len() / 10) } else { 0 } {
+                stream.send_data(body.split_to(10), false).unwrap();
+                tokio::task::yield_now().await;
+            }
+            stream.send_data(body, true).unwrap();
             h2c::read(response).await.unwrap().status
         }
     }
 }
 
 #[tokio::test]
-async fn a_body_of_any_length_and_timing_survives_a_handback() {
+async fn a_body_of_any_length_framing_and_timing_survives_a_handback() {
     let _alone = ALONE.lock().await;
     runtime::telemetry::metrics::install().unwrap();
-    for how in [Upload::InOnePiece, Upload::AfterItsHead, Upload::Http2] {
+    for how in UPLOADS {
         for length in BODY_LENGTHS {
-            let app = App::gated().await;
-            let sidecar = TestSidecar::with(app.address, 1, |config| config.app_protocol = AppProtocol::Http1).await;
+            let body = numbers(length);
+            let (gate, calls) = (Arc::new(Notify::new()), Counter::default());
+            let shared = (gate.clone(), calls.clone(), body.clone());
+            let app = dual::app(move |call| {
+                let (gate, calls, body) = shared.clone();
+                async move {
+                    if call.path == "/gated" {
+                        let _waiting = calls.enter();
+                        gate.notified().await;
+                    }
+                    let mut reply = dual::Reply::ok("ok");
+                    if call.method == "POST" && call.body != body.as_bytes() {
+                        *reply.head.status_mut() = http::StatusCode::BAD_REQUEST;
+                    }
+                    reply
+                }
+            });
+            let sidecar = TestSidecar::start(app.await, 1).await;
             let activator = TestActivator::start(1).await;
             activator.ready(&[("a", sidecar.address)]).await;
             // This leaves a pooled connection.
-            app.release();
-            assert_ok(&mut send(activator.address, GET).await).await;
-            let mut direct = send(sidecar.address, GET).await;
-            until("the pod is full", || app.in_flight() == 1).await;
+            assert_eq!(upload(activator.address, how, body.clone()).await, 200);
+            let _direct = send(sidecar.address, "GET /gated HTTP/1.1\r\nhost: a\r\n\r\n").await;
+            until("the pod is full", || calls.in_flight() == 1).await;
 
             let before = handbacks();
-            let uploading = tokio::spawn(upload(activator.address, how, numbers(length)));
-            until("the request is handed back", || handbacks() > before).await;
-            app.release();
-            assert_ok(&mut direct).await;
-            app.release();
+            let uploading = tokio::spawn(upload(activator.address, how, body));
+            until("the request is handed back", || handbacks() > before || uploading.is_finished()).await;
+            gate.notify_one();
             assert_eq!(uploading.await.unwrap(), 200, "{length} bytes, {how:?}");
-            assert!(app.bodies() == [numbers(length)], "{length} bytes, {how:?}");
         }
     }
 }
@@ -300,6 +332,7 @@ async fn only_a_body_that_cannot_be_kept_waits_for_its_pod_to_ask() {
             assert_eq!(upload(activator.address, how, numbers(length)).await, 200, "{length} bytes, {how:?}");
         }
     }
-    // This pod never asks, and only in HTTP/2 is the body then sent anyway.
-    assert_eq!(upload(activator.address, Upload::Http2, numbers(300_000)).await, 202);
+    for how in [Upload::Http2, Upload::NoLength] {
+        assert_eq!(upload(activator.address, how, numbers(300_000)).await, 200, "flow control bounds {how:?}");
+    }
 }

@@ -62,9 +62,7 @@ pub(super) fn respond(ctx: &mut RequestContext, permit: Permit, response: Upstre
     let shared = &ctx.session.activator.shared;
     let guarded = ctx.session.guarded.take();
     let is_switching = head.status() == StatusCode::SWITCHING_PROTOCOLS;
-    // A sidecar's own headers, such as its reason code, must reach the client, so they are not stripped like an app's.
-    let is_from_app = false;
-    headers::to_client(&mut head, is_from_app, is_switching);
+    ctx.request.body.commit();
     if let Some(guarded) = &guarded {
         guarded.filter_response(&mut head);
     }
@@ -105,7 +103,7 @@ pub(super) fn respond(ctx: &mut RequestContext, permit: Permit, response: Upstre
     deadlines.answered_at(now);
     deadlines.set_follows_sidecar(upstream::follows_sidecar(ctx));
     let leave = if is_endless { end_of_streams(ctx) } else { None };
-    let forwarded = Forwarded { received, deadlines, is_from_app: !has_sidecar && ctx.session.is_grpc, rpc, leave };
+    let forwarded = Forwarded { received, deadlines, is_from_app: !has_sidecar, reads_on: head.reads_on, rpc, leave };
     // The limiter learns whether the client has stayed before the telemetry's meter passes the slot on.
     let meter = Both(ctx.waiting_client.take(), telemetry.meter(status, |_| drop(resources)));
     let meter = Both(meter, Both(stream, Both(Cutoff { revision: ctx.revision.clone() }, log)));

@@ -6,10 +6,9 @@ use super::offer::{self, Handback};
 use crate::revision::pods::Pod;
 use crate::revision::{passthrough, plain};
 use crate::routing::filters::Matched;
-use http::{StatusCode, Version};
+use http::Version;
 use http_proxy::admission::limiter::{Permit, RequeueCause};
 use http_proxy::body::deadline::Deadlines;
-use http_proxy::body::replay::ReplayBody;
 use http_proxy::client::delivery::Delivery;
 use http_proxy::client::{Received, SendError};
 use http_proxy::message::headers;
@@ -22,7 +21,6 @@ use http_proxy::protocol::cause::Cause;
 use http_proxy::protocol::h1::{Break, Hold};
 use http_proxy::server::abandoned::AbandonGuard;
 use http_proxy::server::refusal::Refusal;
-use http_proxy::server::tunnel::check_upgrade;
 use model::moment::Moment;
 use model::revision::Timeouts;
 use model::service::Protocol;
@@ -36,8 +34,6 @@ use std::task::Poll;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long a body waits for a sidecar's `100 Continue` over HTTP/2, which older sidecars never send.
-const HTTP2_CONTINUE_TIMEOUT: Duration = Duration::from_millis(250);
 /// How long a body waits for the `100 Continue` to a client's forwarded `Expect`, as in Go's transport.
 const EXPECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a closed additional port is retried. Readiness covers only the main port, and an app opens its ports
@@ -127,7 +123,7 @@ impl Attempt {
         result: Result<Reply<Received>, SendError>,
         deadlines: Deadlines,
     ) -> AttemptOutcome {
-        let reply = match result {
+        let mut reply = match result {
             Ok(reply) => reply,
             Err(error) => return self.failed(ctx, error),
         };
@@ -136,11 +132,10 @@ impl Attempt {
         {
             return self.handed_back(ctx, handback);
         }
-        if reply.head.status() == StatusCode::SWITCHING_PROTOCOLS {
-            let offered = ctx.request.upgrade.as_ref().and(headers::upgrade_protocol(&ctx.request.head));
-            if let Err(refusal) = check_upgrade(offered, &reply.head) {
-                return AttemptOutcome::Error { refusal, pod_failure: None };
-            }
+        let has_sidecar = self.pod.condition.has_sidecar();
+        let offered = || ctx.request.upgrade.as_ref().and(headers::upgrade_protocol(&ctx.request.head));
+        if let Err(refusal) = reply.accept(offered, !has_sidecar) {
+            return AttemptOutcome::Error { refusal, pod_failure: None };
         }
         let now = Instant::now();
         let moment = clock::at(now);
@@ -150,16 +145,12 @@ impl Attempt {
             self.pod.condition.record_success();
             abandon::note_response(ctx, &self.pod, moment);
         }
-        let has_sidecar = self.pod.condition.has_sidecar();
         let response = UpstreamResponse { reply, arrived: (now, moment), deadlines, has_sidecar };
         AttemptOutcome::Response { response, pod_failure }
     }
 
     /// Interprets an attempt that the sidecar has handed back.
     fn handed_back(&self, ctx: &RequestContext, why: Handback) -> AttemptOutcome {
-        if !ctx.request.body.is_buffered() {
-            return AttemptOutcome::Error { refusal: Refusal::unprocessed(), pod_failure: None };
-        }
         tracing::debug!(revision = %ctx.revision.id, pod = %self.pod.name, ?why, "a request was handed back");
         let metrics = &ctx.session.activator.shared.metrics;
         let (counter, cause) = match why {
@@ -167,6 +158,11 @@ impl Attempt {
             Handback::NotSent => (&metrics.not_sent, RequeueCause::Ejected),
         };
         counter.increment(1);
+        // A sidecar reads a body only once it has a connection to the app, which may then close without reading.
+        if !ctx.request.body.is_buffered() {
+            let pod_failure = Some(FailureKind::Unreachable);
+            return AttemptOutcome::Error { refusal: Refusal::unprocessed(), pod_failure };
+        }
         AttemptOutcome::NotServed(cause)
     }
 
@@ -278,7 +274,7 @@ pub(super) async fn send(
     translate(ctx, &attempt.pod, additional);
     ctx.request.head.restore_host();
     let unaddressed = ctx.request.head.checkpoint();
-    let mut delivery = address(ctx, &attempt, additional.is_some());
+    let mut delivery = address(ctx, &mut attempt, additional.is_some());
     let pod = &attempt.pod;
     let mut deadlines = Deadlines::for_client(&ctx.session.downstream, &attempt.timeouts, attempt.timeouts_start);
     deadlines.require_progress(attempt.progress_timeout);
@@ -296,7 +292,7 @@ pub(super) async fn send(
     }
     let result = {
         let body = ctx.session.telemetry.reads(ctx.request.body.rewound());
-        let RequestContext { session, request: InboundRequest { head, .. }, revision, granted, .. } = ctx;
+        let RequestContext { session, request: InboundRequest { head, interim, .. }, revision, granted, .. } = ctx;
         let pool = session.downstream.pool_for(head);
         let pool = if revision.backend_tls.is_some() { pool.for_unverified_tls() } else { pool };
         let caller = PodCall { deadlines: &mut deadlines, permit, revision, pod, session, granted };
@@ -304,7 +300,7 @@ pub(super) async fn send(
         let result = {
             let mut sending = pin!(pool.forward(pod.address, head, body, guard.call));
             poll_fn(|cx| match sending.as_mut().poll(cx) {
-                Poll::Pending => guard.caller.deadlines.poll_expired(cx).map(Err),
+                Poll::Pending => guard.caller.deadlines.poll_before_response(interim.as_ref(), cx).map(Err),
                 sent => sent.map(Ok),
             })
             .await
@@ -324,8 +320,8 @@ pub(super) async fn send(
 
 /// Addresses the request to this attempt's pod, and returns the options with which the pool delivers it.
 #[inline]
-fn address(ctx: &mut RequestContext, attempt: &Attempt, is_additional_port: bool) -> Delivery {
-    let hold = hold_body(ctx, attempt.nonce.is_some());
+fn address(ctx: &mut RequestContext, attempt: &mut Attempt, is_additional_port: bool) -> Delivery {
+    let hold = hold_body(ctx, &mut attempt.nonce);
     let RequestContext { session, request, revision, .. } = ctx;
     let head = &mut request.head;
     let pod = &attempt.pod;
@@ -376,27 +372,24 @@ fn address(ctx: &mut RequestContext, attempt: &Attempt, is_additional_port: bool
 
 /// Decides whether the body waits for a `100 Continue`.
 ///
-/// The body of an offer waits if it cannot be kept whole, so that a handback loses none of it.
+/// No offer is made that cannot be taken back. If its body cannot be kept, that waits in HTTP/1, and in HTTP/2 the
+/// request is no offer, and queues at the pod.
 #[inline]
-fn hold_body(ctx: &mut RequestContext, is_offer: bool) -> Hold {
+fn hold_body(ctx: &mut RequestContext, offer: &mut Option<Offer>) -> Hold {
     let InboundRequest { head, body, .. } = &mut ctx.request;
     if ctx.session.activator.shared.behavior.forward_expect && head.has(Name::Expect) {
-        return hold_at_most(ctx, EXPECT_TIMEOUT);
+        return Hold::UntilContinueOr(ctx.session.downstream.worker.wheel().sleep(EXPECT_TIMEOUT));
     }
-    if !is_offer || body.streamed().is_none_or(ReplayBody::keep_whole) {
+    let is_http2 = head.version == Version::HTTP_2;
+    if offer.is_none() || body.streamed().is_none_or(|body| body.keep_for_offer(is_http2)) {
         return Hold::No;
     }
-    // HTTP/2 bodies of unknown length are mostly short gRPC calls, which are not worth a round trip.
-    let is_http2 = head.version == Version::HTTP_2;
-    if is_http2 && !head.has(Name::ContentLength) {
+    if is_http2 {
+        *offer = None;
         return Hold::No;
     }
     head.set(Name::Expect, b"100-continue");
-    if is_http2 { hold_at_most(ctx, HTTP2_CONTINUE_TIMEOUT) } else { Hold::UntilContinue }
-}
-
-fn hold_at_most(ctx: &RequestContext, timeout: Duration) -> Hold {
-    Hold::UntilContinueOr(ctx.session.downstream.worker.wheel().sleep(timeout))
+    Hold::UntilContinue
 }
 
 /// Returns the protocol in which to speak to an app without a sidecar, or `None` to keep the client's.

@@ -4,7 +4,6 @@
 
 use crate::config::Config;
 use http_proxy::admission::budget::{Budget, Reserve};
-use http_proxy::admission::memory;
 use std::sync::Arc;
 
 /// The requests that a revision may hold even when other revisions have used up the total. They are enough to load
@@ -35,7 +34,6 @@ pub(crate) struct Budgets {
 
 impl Totals {
     pub(crate) fn new(config: &Config) -> Totals {
-        memory::allow_held_bytes(config.held_bytes_max);
         Totals {
             requests: Arc::new(Budget::with_reserve(config.held_max, RESERVED_REQUESTS)),
             bytes: Arc::new(Budget::of_memory(config.held_bytes_max, RESERVED_BYTES)),

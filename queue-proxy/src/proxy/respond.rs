@@ -18,15 +18,17 @@ use http_proxy::message::name::Name;
 use http_proxy::message::response::Reply;
 use http_proxy::message::{grpc_status, headers};
 use http_proxy::server::tunnel;
-use http_proxy::server::tunnel::{TunnelOptions, check_upgrade, open_tunnel};
+use http_proxy::server::tunnel::{TunnelOptions, open_tunnel};
 use runtime::clock;
 use tokio::time::Instant;
 
 /// Turns the app's response into the client's, and opens a tunnel if the app has switched protocols.
 #[inline]
-pub(super) fn respond(mut ctx: RequestContext<'_>, request: InboundRequest, reply: Reply<Received>) -> Reply<Body> {
+pub(super) fn respond(mut ctx: RequestContext<'_>, request: InboundRequest, mut reply: Reply<Received>) -> Reply<Body> {
     let sidecar = ctx.sidecar;
     let now = Instant::now();
+    let is_from_app = true;
+    let accepted = reply.accept(|| request.upgrade.as_ref().map(|upgrade| &*upgrade.protocols), is_from_app);
     let Reply { mut head, body: mut received } = reply;
     let status = head.status().as_u16();
     if let Some(upload) = &request.upload {
@@ -38,11 +40,9 @@ pub(super) fn respond(mut ctx: RequestContext<'_>, request: InboundRequest, repl
     let grpc_status = grpc_status::code_in_head(&head);
     ctx.note_response(status, grpc_status.filter(|_| head.version == Version::HTTP_2), clock::at(now));
     let is_switching = head.status() == StatusCode::SWITCHING_PROTOCOLS;
-    if is_switching && let Err(refusal) = check_upgrade(request.upgrade.as_ref().map(|it| &*it.protocols), &head) {
+    if let Err(refusal) = accepted {
         return reject(ctx, Rejection::Refused(refusal));
     }
-    let is_from_app = true;
-    headers::to_client(&mut head, is_from_app, is_switching);
     if is_switching && let Some((upgrade, app)) = request.upgrade.zip(received.take_upgraded()) {
         if let Some(waiting_client) = &mut ctx.waiting_client {
             waiting_client.served();
@@ -71,7 +71,8 @@ pub(super) fn respond(mut ctx: RequestContext<'_>, request: InboundRequest, repl
     // From here on, the body enforces the deadlines and holds the slot. The queue learns from its end whether the
     // client has stayed.
     let meter = Both(waiting_client, telemetry.meter(status, |at| slot.release(at)));
-    Reply { head, body: Forwarded { received, deadlines, is_from_app, rpc, leave }.into_body(now, meter) }
+    let forwarded = Forwarded { received, deadlines, is_from_app, reads_on: head.reads_on, rpc, leave };
+    Reply { head, body: forwarded.into_body(now, meter) }
 }
 
 fn tunnel_options(sidecar: &Sidecar, response_headers: &Fields) -> TunnelOptions {

@@ -20,7 +20,9 @@ use http_proxy::protocol::h1::Hold;
 use http_proxy::server::abandoned::AbandonGuard;
 use model::compat::Compat;
 use model::service::HoldSlot;
+use std::future::poll_fn;
 use std::pin::pin;
+use std::task::Poll;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
@@ -55,9 +57,13 @@ pub(super) fn send(
         }
         let guard = AbandonGuard { caller: AppCall { ctx, kind }, call: &mut delivery };
         let result = {
-            let sending =
+            let mut sending =
                 pin!(app_exit::send(sidecar, downstream.pool_for(head), head, take_body(guard.caller.ctx), guard.call));
-            guard.caller.ctx.within_deadlines(sending).await
+            poll_fn(|cx| match sending.as_mut().poll(cx) {
+                Poll::Pending => guard.caller.ctx.deadlines.poll_before_response(request.interim.as_ref(), cx).map(Err),
+                sent => sent.map(Ok),
+            })
+            .await
         };
         // A timeout returns with the guard armed, because the app may still be working.
         let sent = result?;
@@ -68,7 +74,7 @@ pub(super) fn send(
 
 /// Returns the rules for connecting to the app and for retrying this request.
 #[inline]
-fn new_delivery(ctx: &RequestContext<'_>, head: &RequestHead, request: &mut InboundRequest) -> Delivery {
+fn new_delivery(ctx: &RequestContext<'_>, head: &RequestHead, request: &InboundRequest) -> Delivery {
     let sidecar = ctx.sidecar;
     let has_body = !request.body.is_end_stream();
     let repeat = head::repeat(head, has_body, sidecar.config.compat);
@@ -94,7 +100,7 @@ fn new_delivery(ctx: &RequestContext<'_>, head: &RequestHead, request: &mut Inbo
         connect_retry,
         waits_for_backlog: waits_for_app && sidecar.settings.wait_for_backlog,
         is_to_app: true,
-        interim: request.interim.take(),
+        interim: request.interim.clone(),
         hold,
         // The wait for a small body does not advance the context's clock.
         now: request.upload.is_none().then_some(ctx.now),
@@ -118,10 +124,11 @@ async fn send_detached(
     let mut slot = std::mem::take(&mut ctx.slot);
     let (mut outcome_sender, outcome_receiver) = oneshot::channel();
     worker.spawn(ctx.sidecar.connections.track(async move {
+        let client = delivery.interim.clone();
         let mut sending = pin!(async {
             tokio::select! {
                 sent = app_exit::send(&sidecar, &pool, &mut head, body, &mut delivery) => sent.map_err(Rejection::Upstream),
-                reason = deadlines.expired() => Err(reason.into()),
+                reason = poll_fn(|cx| deadlines.poll_before_response(client.as_ref(), cx)) => Err(reason.into()),
                 () = sidecar.connections.stopping() => Err(ReasonCode::Draining.into()),
             }
         });

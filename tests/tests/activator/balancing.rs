@@ -104,7 +104,7 @@ async fn a_request_whose_live_app_closes_the_connection_is_retried_by_the_sideca
     activator.ready(&[("a", pods[0].address), ("b", pods[1].address)]).await;
     let response = read_until(&mut send(activator.address, CLOSE).await, "\r\n\r\n").await;
     assert!(response.starts_with("HTTP/1.1 502") && response.contains("reset_before_answer"), "{response}");
-    assert_eq!(app.received(), 2);
+    assert_eq!(app.by_path(Counter::received)["close"], 2);
 }
 
 #[tokio::test(start_paused = true)]
@@ -115,7 +115,7 @@ async fn a_pod_that_fails_fast_does_not_attract_all_requests() {
     let breaks = listen(move |mut stream| {
         let count = count.clone();
         async move {
-            if !read_head(&mut stream).await.is_empty() {
+            if read_head(&mut stream).await.starts_with("POST") {
                 count.fetch_add(1, Ordering::SeqCst);
             }
         }
@@ -141,12 +141,13 @@ async fn one_failed_request_does_not_eject_the_only_pod() {
     let (app, pod) = pod(1).await;
     let activator = TestActivator::start(1).await;
     activator.ready(&[("p", pod.address)]).await;
+    assert_ok(&mut send(activator.address, GET).await).await;
     for _ in 0..5 {
         let response = read_until(&mut send(activator.address, CLOSE).await, "\r\n\r\n").await;
         assert!(response.starts_with("HTTP/1.1 502"), "{response}");
         assert_ok(&mut send(activator.address, GET).await).await;
     }
-    assert_eq!(app.by_path(Counter::received)[""], 5);
+    assert_eq!(app.by_path(Counter::received)[""], 6);
 }
 
 #[tokio::test]

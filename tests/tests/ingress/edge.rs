@@ -55,7 +55,7 @@ async fn a_loop_ends_with_508_whatever_the_route_does_to_the_headers() {
         ingress.apply(&file).await;
         for response in ingress.send_each_way("GET a/", &[("cdn-loop", "zeroscale")]).await {
             assert_eq!(response.status, 508, "{changes}: {response:?}");
-            assert_eq!(response.header("x-zeroscale-reason"), "loop_detected");
+            assert_eq!(response.header("x-zeroscale-reason"), "", "an upstream cannot give a reason in our name");
         }
     }
 }

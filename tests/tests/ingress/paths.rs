@@ -36,7 +36,7 @@ async fn the_app_gets_the_path_that_matched_or_nothing() {
             assert_eq!((&*response.source(), &*response.seen("target")), (source, target), "{path}");
         }
     }
-    assert_eq!(ingress.send("GET h/public/<#/../../admin", &[]).await.seen("target"), "/public/<");
+    assert_eq!(ingress.send("GET h/public/<#/../../admin", &[]).await.status, 400);
 }
 
 #[tokio::test]

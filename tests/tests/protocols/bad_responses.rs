@@ -1,4 +1,4 @@
-//! Responses that neither proxy may pass on or ask for again.
+//! Faulty responses, which the proxies mend or refuse, and never ask for again.
 
 use crate::setup::{Setup, Way};
 use std::net::SocketAddr;
@@ -63,6 +63,22 @@ async fn a_request_whose_response_has_begun_is_not_retried() {
             assert_eq!(status(setup.address, "GET", "/", "").await, 200);
             assert_eq!(status(setup.address, "DELETE", "/bad", "").await, 502);
             assert_eq!(seen.load(SeqCst), 1, "{way:?}: {begun:?}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn framing_that_clients_accept_is_mended() {
+    for response in [
+        "HTTP/1.1 200 OK\r\ncontent-length: 4, 4\r\n\r\nbody",
+        "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n2\nbo\n2\r\ndy\n0\n\n",
+    ] {
+        let (app, _) = app(response, false).await;
+        for way in WAYS {
+            let setup = Setup::in_front_of(app, way, "http1").await;
+            let request = format!("GET /bad HTTP/1.1\r\nhost: {WEB}\r\n\r\n");
+            let mended = h1::fetch(setup.address, request.as_bytes()).await.unwrap();
+            assert_eq!((mended.status, &mended.body[..], mended.whole), (200, &b"body"[..], true), "{way:?}");
         }
     }
 }

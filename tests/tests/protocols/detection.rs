@@ -112,6 +112,8 @@ async fn a_post_dropped_by_an_app_that_speaks_both_is_not_repeated() {
             dual::serve(socket, |_| async { Reply::ok("repeated") }).await;
         } else if read_head(&mut socket).await.starts_with("POST") {
             POSTS.fetch_add(1, Ordering::SeqCst);
+        } else {
+            let _ = socket.write_all(OK).await;
         }
     });
     let proxies = Proxies::start(app.await).await;
@@ -182,7 +184,7 @@ async fn an_app_that_speaks_both_gets_only_streams_and_bodies_in_http2() {
 }
 
 #[tokio::test]
-async fn an_http2_app_that_refuses_http1_in_its_own_way_serves_http2_clients() {
+async fn an_http2_app_that_refuses_http1_in_its_own_way_serves_clients_of_both_versions() {
     for status in [Some(400), Some(426), Some(505), None] {
         let app = listen(move |mut socket| async move {
             if has_preface(&socket).await {
@@ -196,9 +198,10 @@ async fn an_http2_app_that_refuses_http1_in_its_own_way_serves_http2_clients() {
         });
         let app = app.await;
         for length in [0, 3, 400_000] {
-            let proxies = Proxies::start(app).await;
-            assert_eq!(Client::Http1.post(proxies.sidecar.address, 0).await.unwrap().0, status.unwrap_or(502));
-            Client::Http2.expect_all(proxies.activator.address, 3, length, &length.to_string()).await;
+            for client in [Client::Http1, Client::Http2] {
+                let proxies = Proxies::start(app).await;
+                client.expect_all(proxies.activator.address, 3, length, &length.to_string()).await;
+            }
         }
     }
 }

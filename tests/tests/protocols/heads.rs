@@ -53,12 +53,14 @@ async fn the_app_gets_the_host_and_target_that_the_client_named() {
             ("GET / HTTP/1.1\r\nhost: shop.example\r\nconnection: k-original-host, host", "shop.example", "/"),
             ("GET / HTTP/1.1\r\nhost: a%41", "a%41", "/"),
             ("GET http://shop.example?x=1 HTTP/1.1\r\nhost: other", "shop.example", "/?x=1"),
-            ("GET /a#/../b HTTP/1.1\r\nhost: a", "a", "/a"),
         ] {
             assert_eq!(status(to, &format!("{request}\r\n\r\n")).await, 200, "{request}");
             let head = app.take().remove(0).head;
             let seen = head.uri.authority().map_or_else(|| head.headers["host"].to_str().unwrap(), |it| it.as_str());
             assert_eq!((seen, head.uri.path_and_query().unwrap().as_str()), (host, target));
+        }
+        for target in ["/a#/../b", "/a/?b#", "/<#", "http://a/b#c"] {
+            assert_eq!(status(to, &format!("GET {target} HTTP/1.1\r\nhost: a\r\n\r\n")).await, 400, "{target}");
         }
     })
     .await;

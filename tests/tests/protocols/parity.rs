@@ -156,3 +156,25 @@ async fn an_empty_upload_gets_its_continue_and_a_204_loses_its_length() {
         assert_eq!((response.status, response.field("content-length")), (204, ""));
     }
 }
+
+#[tokio::test]
+async fn trailers_stay_announced_and_lose_the_fields_of_one_connection() {
+    let app = dual::app(|call| async move {
+        let announced = call.fields.get("trailer").map(|names| names.as_bytes().to_vec());
+        let reply = Reply::ok(announced.unwrap_or_default()).trailing("x-sum", "1");
+        if call.version == http::Version::HTTP_11 { reply.trailing("keep-alive", "timeout=5") } else { reply }
+    });
+    let app = app.await;
+    for protocol in ["http1", "h2c"] {
+        let proxies = Proxies::with(app, |config| config.app_protocol = protocol.parse().unwrap()).await;
+        for entry in proxies.entries() {
+            let mut request = h2c::request("POST", "/");
+            request.headers_mut().insert("trailer", "x-sum".parse().unwrap());
+            let (response, mut body) = h2c::Client::open(entry).await.unwrap().begin(request, false).await.unwrap();
+            body.send_data("x".into(), false).unwrap();
+            body.send_trailers(Reply::ok("").trailing("x-sum", "1").trailers).unwrap();
+            let response = h2c::read(response).await.unwrap();
+            assert_eq!((&response.body[..], response.trailers.len()), (&b"x-sum"[..], 1), "{protocol}");
+        }
+    }
+}

@@ -319,7 +319,7 @@ async fn chunks_are_reframed_and_a_broken_body_is_never_completed() {
             "0\r\nX-Sum: 1\r\n\r\n",
         ),
         ("1\r\na\r\n0\r\n\r\nHTTP/1.1 200 OK\r\n\r\n", "1\r\na\r\n0\r\n\r\n"),
-        ("1\r\na\r\n1\nb\r\n0\r\n\r\n", "1\r\na\r\n"),
+        ("1\r\na\r\n1\nb\r\n0\r\n\r\n", "1\r\na\r\n1\r\nb\r\n0\r\n\r\n"),
         ("1\r\nab\r\n0\r\n\r\n", "1\r\na\r\n"),
         ("5\r\nab", "2\r\nab\r\n"),
         ("0\r\nx-sum", ""),

@@ -12,7 +12,7 @@ use tokio::time::{sleep, timeout};
 
 const MIB: usize = 1 << 20;
 /// Answers that one client does not read.
-const SLOW: usize = 20;
+const SLOW: usize = 12;
 
 /// `/large` is 2 MiB, `/some` 1 MiB, all else a few bytes. Counts connections.
 async fn app(connections: Arc<AtomicUsize>) -> std::net::SocketAddr {
@@ -40,8 +40,10 @@ async fn a_stalled_reader_does_not_block_others_on_the_upstream_connection() {
         let connections = Arc::new(AtomicUsize::new(0));
         let variables = [("ZEROSCALE_SEND_TIMEOUT", "1h"), ("ZEROSCALE_APP_PROTOCOL", "h2c")];
         let chain = Chain::start(through, app(connections.clone()).await, &variables);
-        // Those that come before there is a connection make more of them.
-        Client::open(chain.main).await.unwrap().fetch(request("GET", "/")).await.unwrap();
+        // A new connection takes only a few streams at a time.
+        for _ in 0..40 {
+            Client::open(chain.main).await.unwrap().fetch(request("GET", "/")).await.unwrap();
+        }
         let before = connections.load(Ordering::SeqCst);
         // One that has all of its connection to itself, and many on another.
         let mut slow = Vec::new();

@@ -10,5 +10,6 @@ mod queue;
 pub mod retry;
 pub mod server_errors;
 mod subsets;
+pub mod version;
 pub mod wake;
 mod waste;

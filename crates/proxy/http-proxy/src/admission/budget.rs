@@ -75,10 +75,6 @@ impl Budget {
         self.max.store(max, Relaxed);
     }
 
-    pub(super) fn raise_to(&self, max: usize) {
-        self.max.fetch_max(max, Relaxed);
-    }
-
     pub(crate) fn take(&self, amount: usize) -> bool {
         self.take_for(amount, usize::MAX)
     }

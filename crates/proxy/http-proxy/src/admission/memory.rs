@@ -5,20 +5,18 @@
 //! | client connections | new ones close after a request; then none is accepted |
 //! | TLS handshakes | the connection is closed |
 //! | large request heads, and unfinished ones | the largest are refused first |
-//! | unread HTTP/2 request data | the stream with the most is reset |
-//! | HTTP/2 flow-control windows | new ones are smaller |
-//! | request bodies that are kept for a handback | the body waits for a `100 Continue` instead |
+//! | unread HTTP/2 data | flow-control windows shrink; then the stream with the most is reset |
+//! | request bodies that are kept for another attempt | new ones are not kept |
 //! | data waiting for a slow receiver | reads are smaller |
 //! | bodies of our own responses | they are left out |
 //!
-//! The activator adds parts for its held, running and unauthenticated requests. The amounts are
-//! estimates from measurements, not the allocator's figures.
+//! Only bytes that are held count, and no window that is merely promised. The activator adds parts for its held,
+//! running and unauthenticated requests. The amounts are estimates from measurements, not the allocator's figures.
 
 use super::budget::{Budget, Charge, Reserve};
 use bytes::Bytes;
 use http::HeaderMap;
 use runtime::net::fds::Room;
-use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
@@ -56,13 +54,8 @@ pub(super) static PROCESS: Budget = Budget::with_reserve(UNLIMITED, Reserve { mi
 static CONNECTIONS: Budget = Budget::of_memory(UNLIMITED, Reserve::NONE);
 static HANDSHAKES: Budget = Budget::of_memory(UNLIMITED, Reserve::NONE);
 static HEADS: Budget = Budget::of_memory(32 << 20, Reserve::NONE);
-/// Unread data of requests that are not held.
-const UNREAD_RUNNING_BYTES: usize = 32 << 20;
-static UNREAD: Budget = Budget::of_memory(UNREAD_RUNNING_BYTES + (64 << 20), Reserve::NONE);
-static REQUEST_WINDOWS: Budget = Budget::of_memory(24 << 20, Reserve::NONE);
-static RESPONSE_WINDOWS: Budget = Budget::of_memory(32 << 20, Reserve::NONE);
+static UNREAD: Budget = Budget::of_memory(UNLIMITED, Reserve::NONE);
 static OWN_RESPONSES: Budget = Budget::of_memory(8 << 20, Reserve::NONE);
-static KEPT_BODIES: Budget = Budget::of_memory(8 << 20, Reserve::NONE);
 /// The number of [`Blocked`] transfers.
 static BLOCKED: AtomicUsize = AtomicUsize::new(0);
 
@@ -148,22 +141,27 @@ impl Drop for ReadAhead {
     }
 }
 
-/// Pays for keeping more of a request body than a held request may. That only saves time, so it yields to all other
-/// uses of memory.
-pub(crate) struct KeptBody(NonZeroU32);
-
-impl KeptBody {
-    /// `None` if there is no memory to spare.
-    pub(crate) fn new(bytes: u64) -> Option<KeptBody> {
-        let bytes = NonZeroU32::new(bytes.try_into().ok()?)?;
-        let is_spare = used() <= PROCESS.max() / 4;
-        (is_spare && KEPT_BODIES.take(bytes.get() as usize)).then(|| KeptBody(bytes))
-    }
+/// Whether request bodies may be kept for another attempt. That yields to all other uses of memory.
+#[inline]
+pub(crate) fn has_spare() -> bool {
+    used() <= PROCESS.max() / 2
 }
 
-impl Drop for KeptBody {
-    fn drop(&mut self) {
-        KEPT_BODIES.give(self.0.get() as usize);
+/// Pays for what is kept of a request body that has been sent.
+pub(crate) struct KeptBody(Charge<&'static Budget>);
+
+impl KeptBody {
+    pub(crate) fn new() -> KeptBody {
+        KeptBody(Charge::new(&PROCESS))
+    }
+
+    /// False, without a change, if it would then hold more than `bytes_max`.
+    pub(crate) fn add(&mut self, bytes: usize, bytes_max: usize) -> bool {
+        let fits = self.0.amount() + bytes <= bytes_max;
+        if fits {
+            self.0.overdraw(bytes);
+        }
+        fits
     }
 }
 
@@ -249,7 +247,7 @@ impl HeadCharge {
     }
 }
 
-/// Pays for the unread request data of one HTTP/2 connection.
+/// Pays for the unread data of one HTTP/2 connection.
 pub(crate) struct Unread(Charge<&'static Budget>);
 
 impl Unread {
@@ -264,32 +262,11 @@ impl Unread {
     }
 }
 
-/// Lets held requests keep this much unread HTTP/2 data without displacing running ones.
-pub fn allow_held_bytes(bytes: usize) {
-    UNREAD.raise_to(bytes.saturating_add(bytes / 4).saturating_add(UNREAD_RUNNING_BYTES).min(UNLIMITED));
-}
-
-/// The part of an HTTP/2 stream's window beyond its initial size.
-#[derive(Default)]
-pub(crate) struct Window(Option<Charge<&'static Budget>>);
-
-impl Window {
-    /// Grows a request's window by up to `most` in all, and returns the bytes added.
-    pub(crate) fn grow_request(&mut self, most: u32) -> u32 {
-        self.grow(&REQUEST_WINDOWS, most, 16)
-    }
-
-    /// The same for a response. Every upstream stream has one, so each gets a smaller share.
-    pub(crate) fn grow_response(&mut self, most: u32) -> u32 {
-        self.grow(&RESPONSE_WINDOWS, most, 256)
-    }
-
-    fn grow(&mut self, budget: &'static Budget, most: u32, share: usize) -> u32 {
-        let charge = self.0.get_or_insert_with(|| Charge::new(budget));
-        let before = charge.amount();
-        let after = ((budget.available() + before) / share).min(most as usize);
-        if after > before && charge.resize(after) { (after - before) as u32 } else { 0 }
-    }
+/// The size of an HTTP/2 stream's window, given its usual size and its least. It shrinks as the limit comes near, so
+/// that this many streams could still fill theirs at once.
+#[inline]
+pub(crate) fn window(usual: u32, least: u32, streams: usize) -> u32 {
+    (PROCESS.available() / streams).clamp(least as usize, usual as usize) as u32
 }
 
 /// Counts a transfer whose receiver is not taking data. Only those keep their buffers.
@@ -325,23 +302,17 @@ impl Drop for Blocked {
 const LARGEST_TRANSFER_BYTES: usize = 120 << 10;
 const SMALLEST_TRANSFER_BYTES: usize = 4 << 10;
 
-/// The most that a transfer may read or gather at a time; `None` while few are blocked. This
-/// bounds their memory without ending any of them.
+/// The most that a transfer may read or gather at a time; `None` unless blocked ones bring the limit near. This bounds
+/// their memory without ending any of them.
 #[inline]
 pub(crate) fn transfer_limit() -> Option<usize> {
-    match BLOCKED.load(Relaxed) {
-        ..16 => None,
-        blocked => limit_while_blocked(blocked),
-    }
+    if BLOCKED.load(Relaxed) < 16 { None } else { limit_while_blocked() }
 }
 
-fn limit_while_blocked(blocked: usize) -> Option<usize> {
-    let quarter = PROCESS.max() / 4;
-    if blocked >= 1024 || used() >= 3 * quarter {
-        Some(SMALLEST_TRANSFER_BYTES)
-    } else if blocked >= 128 || used() >= 2 * quarter {
-        Some(16 << 10)
-    } else {
-        None
+fn limit_while_blocked() -> Option<usize> {
+    match used() / (PROCESS.max() / 4).max(1) {
+        ..2 => None,
+        2 => Some(16 << 10),
+        _ => Some(SMALLEST_TRANSFER_BYTES),
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::body::upload::Upload;
 use crate::message::reason_code::ReasonCode;
+use crate::protocol::h1::Interim;
 use crate::scheduling::wheel::{Sleep, Wheel};
 use crate::server::downstream::Downstream;
 use model::revision::Timeouts;
@@ -12,6 +13,8 @@ use tokio::time::Instant;
 
 /// The end of an upload wakes nobody, so it is looked for this often while a send timeout runs.
 const UPLOAD_POLL: std::time::Duration = std::time::Duration::from_millis(250);
+/// How long the rest of an upload may move no data after its response has ended.
+const UPLOAD_PAUSE_MAX: std::time::Duration = std::time::Duration::from_secs(30);
 
 /// Tracks the timeouts with one timer.
 pub struct Deadlines {
@@ -118,6 +121,25 @@ impl Deadlines {
     pub fn answered_at(&mut self, at: Instant) {
         self.first_byte = None;
         self.last_write = at;
+    }
+
+    /// After the response's end: only the total timeout is left, and [`UPLOAD_PAUSE_MAX`].
+    pub(super) fn await_rest_of_upload(&mut self, at: Instant) {
+        self.sending = false;
+        self.idle = Some(UPLOAD_PAUSE_MAX);
+        self.answered_at(at);
+    }
+
+    /// [`Deadlines::poll_expired`] while the response's head is awaited. A 1xx response for `client` is progress.
+    #[inline]
+    pub fn poll_before_response(&mut self, client: Option<&Interim>, cx: &mut Context<'_>) -> Poll<ReasonCode> {
+        loop {
+            let reason = std::task::ready!(self.poll_expired(cx));
+            match client.and_then(Interim::last_forwarded) {
+                Some(at) if reason == ReasonCode::IdleTimeout && at > self.last_write => self.last_write = at,
+                _ => return Poll::Ready(reason),
+            }
+        }
     }
 
     /// Replaces the idle timeout while the upload lasts, and returns it.

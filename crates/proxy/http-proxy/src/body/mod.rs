@@ -200,6 +200,20 @@ impl Body {
         Body::of(Kind::Full(Some(bytes)))
     }
 
+    /// Leaves the rest of the exchange to a task, which outlives a client that has sent all and left.
+    #[cold]
+    fn finish_upload(&mut self) {
+        let Kind::Upstream(mut body) = std::mem::replace(&mut self.kind, Kind::Empty) else { return };
+        let busy = self.busy.take();
+        // The runtime is gone if its shutdown drops this body.
+        if let Ok(runtime) = tokio::runtime::Handle::try_current() {
+            runtime.spawn(async move {
+                std::future::poll_fn(|cx| body.poll_upload(cx)).await;
+                drop((body, busy));
+            });
+        }
+    }
+
     /// A request body that may be sent again.
     pub(crate) fn replay(view: View) -> Body {
         Body::of(Kind::Replay(view))
@@ -261,10 +275,11 @@ impl Drop for Body {
             let how = self.left();
             self.meter.end(how);
         }
-        if let (Kind::Upstream(body), Some(Busy(client))) = (&mut self.kind, &self.busy)
-            && let Some(timer) = body.take_timer()
-        {
-            client.keep_timer(timer);
+        let Kind::Upstream(body) = &mut self.kind else { return };
+        match (body.take_timer(), &self.busy) {
+            (Some(timer), Some(Busy(client))) => client.keep_timer(timer),
+            (None, _) if body.awaits_upload() => self.finish_upload(),
+            _ => {}
         }
     }
 }

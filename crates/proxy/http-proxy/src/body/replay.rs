@@ -1,9 +1,9 @@
-//! Buffers the first 16 KiB of a request body, or on request all of it, so that the request can be retried.
+//! Buffers the first 16 KiB of a request body, or on request more of it, so that the request can be retried.
 //!
 //! The body is also read while the request is queued, because on HTTP/1 only reading reveals a
 //! disconnect.
 
-use crate::admission::budget::Budget;
+use crate::admission::budget::{Budget, Reserve};
 use crate::admission::memory::{self, KeptBody};
 use crate::body::{Body, BodyError};
 use crate::protocol::h1;
@@ -18,9 +18,10 @@ use std::task::{Context, Poll};
 /// Bytes of a body that are kept, so that it can be sent again.
 pub const PREFIX_BYTES_MAX: usize = 16 * 1024;
 
-/// The longest body that is kept whole. A proxy that refuses it discards this much, and so keeps its connection.
-const WHOLE_BYTES_MAX: u64 = h1::limits::DRAIN_BYTES_MAX;
-/// Frames of one body that are buffered while it is being sent.
+/// The most that is kept of an offer. A proxy that refuses it in HTTP/1 discards this much, and so keeps its connection.
+/// In HTTP/2, this covers the window of a stream that is not read, and one more read.
+const OFFER_BYTES_MAX: u64 = h1::limits::DRAIN_BYTES_MAX;
+/// Beyond this many frames, those that have been sent are joined.
 const FRAMES_MAX: usize = 4096;
 /// Smaller frames are copied, so that they do not each pin a read buffer.
 const COPIED_BYTES_MAX: usize = 4096;
@@ -28,7 +29,8 @@ const COPIED_BYTES_MAX: usize = 4096;
 const FRAMING_BYTES_MAX: usize = 9;
 
 /// Shared by all bodies of the process that are buffered by [`ReplayBody::for_retry`].
-static RETRY_BUDGET: LazyLock<Arc<Budget>> = LazyLock::new(|| Arc::new(Budget::new(32 << 20)));
+static RETRY_BUDGET: LazyLock<Arc<Budget>> =
+    LazyLock::new(|| Arc::new(Budget::of_memory(usize::MAX / 16, Reserve::NONE)));
 
 /// The result of reading ahead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,8 +54,8 @@ struct State {
     frames: Vec<Bytes>,
     /// The bytes that `budget` pays for.
     kept_bytes: usize,
-    /// Pays for all other bytes of a body that is kept whole.
-    whole: Option<KeptBody>,
+    /// Pays for all other bytes of an offer.
+    offered: Option<KeptBody>,
     /// Bytes buffered at most while the body is being sent.
     bytes_max: usize,
     trailers: Option<HeaderMap>,
@@ -164,17 +166,17 @@ impl ReplayBody {
         state.ended || state.hint.upper().is_some_and(|upper| upper <= PREFIX_BYTES_MAX as u64)
     }
 
-    /// Arranges that the whole body can be sent again. False if it is too long, its length is unknown, or there is no
-    /// memory to spare.
-    pub fn keep_whole(&self) -> bool {
-        if self.fits_prefix() {
-            return true;
-        }
+    /// Arranges that all that is sent can be sent again, unless the receiver has asked for more. False if it is too long
+    /// for that, or there is no memory to spare. `has_flow_control`: the receiver must ask for more than a window.
+    pub fn keep_for_offer(&self, has_flow_control: bool) -> bool {
+        let is_small = self.fits_prefix();
         let mut state = self.shared.lock();
-        if state.whole.is_none() && !state.spilled {
-            state.whole = state.hint.upper().filter(|bytes| *bytes <= WHOLE_BYTES_MAX).and_then(KeptBody::new);
+        let is_bounded = has_flow_control || state.hint.upper().is_some_and(|bytes| bytes <= OFFER_BYTES_MAX);
+        let is_kept = is_small || (is_bounded && (state.offered.is_some() || memory::has_spare()));
+        if is_kept && !state.spilled {
+            state.offered.get_or_insert_with(KeptBody::new);
         }
-        state.whole.is_some()
+        is_kept
     }
 
     /// True while sending it again is possible.
@@ -197,7 +199,7 @@ impl State {
             source: None,
             frames: Vec::new(),
             kept_bytes: 0,
-            whole: None,
+            offered: None,
             bytes_max: PREFIX_BYTES_MAX,
             next: 0,
             trailers: None,
@@ -259,8 +261,12 @@ impl State {
 
     /// Buffers a frame that is being sent, or gives up on replay.
     fn record(&mut self, bytes: &Bytes) {
-        if self.spilled || self.frames.len() >= FRAMES_MAX || !self.pay_for(bytes.len()) {
+        if self.spilled || !self.pay_for(bytes.len()) {
             return self.spill();
+        }
+        if self.frames.len() >= FRAMES_MAX {
+            self.frames = vec![self.frames.concat().into()];
+            self.next = 1;
         }
         let copied = bytes.len() < COPIED_BYTES_MAX && self.frames.last().is_some_and(|last| !follows(last, bytes));
         self.frames.push(if copied { Bytes::copy_from_slice(bytes) } else { bytes.clone() });
@@ -269,10 +275,12 @@ impl State {
 
     /// Returns whether a frame that is being sent may be buffered too.
     fn pay_for(&mut self, bytes: usize) -> bool {
-        if self.whole.is_some() {
-            return true;
+        if let Some(offered) = &mut self.offered {
+            return offered.add(bytes, OFFER_BYTES_MAX as usize);
         }
-        let is_paid = self.kept_bytes + bytes <= self.bytes_max && self.budget.take(bytes);
+        let kept = self.kept_bytes + bytes;
+        let may_keep = kept <= self.bytes_max && (kept <= PREFIX_BYTES_MAX || memory::has_spare());
+        let is_paid = may_keep && self.budget.take(bytes);
         if is_paid {
             self.kept_bytes += bytes;
         }
@@ -281,7 +289,7 @@ impl State {
 
     fn spill(&mut self) {
         self.spilled = true;
-        self.whole = None;
+        self.offered = None;
         self.frames.drain(..std::mem::take(&mut self.next));
         self.budget.give(self.kept_bytes);
         self.kept_bytes = 0;

@@ -26,6 +26,8 @@ pub struct Forwarded {
     pub deadlines: Deadlines,
     /// False if a sidecar has already sanitized the trailers.
     pub is_from_app: bool,
+    /// See [`crate::message::response::ResponseHead::reads_on`].
+    pub reads_on: bool,
     /// With it, a body that is cut short ends with a status.
     pub rpc: Option<RpcStream>,
     /// A body of unknown length gets a proper end at its first pause after this has completed.
@@ -58,6 +60,16 @@ pub(crate) trait UpstreamBody: Send {
     fn take_timer(&mut self) -> Option<Box<Sleep>> {
         None
     }
+
+    /// Whether the response has ended, and the exchange lasts until the request's body has too.
+    fn awaits_upload(&self) -> bool {
+        false
+    }
+
+    /// Sends the rest of that body. Ready when the exchange has ended.
+    fn poll_upload(&mut self, _cx: &mut Context<'_>) -> Poll<()> {
+        Poll::Ready(())
+    }
 }
 
 pub(crate) struct Transfer<M: Meter> {
@@ -74,8 +86,15 @@ pub(crate) struct Transfer<M: Meter> {
     timeout: Option<ReasonCode>,
     timer: Option<Box<Sleep>>,
     /// An upstream that has sent its whole response, and still gets the request's body.
-    uploading: Option<Box<Received>>,
+    uploading: Option<Box<Uploading>>,
     meter: M,
+}
+
+struct Uploading {
+    received: Received,
+    /// Set after a 2xx. The meter then ends with the upload, and so holds the slot. After any other response, the upload
+    /// lasts only while that is being written.
+    deadlines: Option<Deadlines>,
 }
 
 impl Forwarded {
@@ -110,16 +129,23 @@ impl<M: Meter> Transfer<M> {
 
     /// Returns the connection to its pool after the last byte.
     fn complete(&mut self, at: Instant) {
-        if let Some(Forwarded { received, deadlines, .. }) = self.upstream.take() {
-            self.timer = Some(deadlines.into_timer());
-            if received.is_sending() {
-                self.uploading = Some(Box::new(received));
-            } else {
-                received.put_back_at(at);
-            }
-            self.ended = Some(Ended::Whole);
-            self.meter.ended(Ended::Whole, at);
+        let Some(Forwarded { received, deadlines, reads_on, .. }) = self.upstream.take() else { return };
+        self.ended = Some(Ended::Whole);
+        if received.is_sending() {
+            return self.keep_uploading(received, reads_on.then_some(deadlines), at);
         }
+        self.timer = Some(deadlines.into_timer());
+        received.put_back_at(at);
+        self.meter.ended(Ended::Whole, at);
+    }
+
+    #[cold]
+    fn keep_uploading(&mut self, received: Received, mut deadlines: Option<Deadlines>, at: Instant) {
+        match &mut deadlines {
+            Some(deadlines) => deadlines.await_rest_of_upload(at),
+            None => self.meter.ended(Ended::Whole, at),
+        }
+        self.uploading = Some(Box::new(Uploading { received, deadlines }));
     }
 
     /// Gives the upstream's side up before its end.
@@ -260,7 +286,7 @@ impl<M: Meter> UpstreamBody for Transfer<M> {
 
     fn send_request_body(&mut self, cx: &mut Context<'_>) {
         self.upstream.iter_mut().for_each(|upstream| upstream.received.send_request_body(cx));
-        self.uploading.iter_mut().for_each(|received| received.send_request_body(cx));
+        self.uploading.iter_mut().for_each(|uploading| uploading.received.send_request_body(cx));
     }
 
     fn discard(&mut self) {
@@ -282,6 +308,20 @@ impl<M: Meter> UpstreamBody for Transfer<M> {
     fn take_timer(&mut self) -> Option<Box<Sleep>> {
         self.timer.take()
     }
+
+    fn awaits_upload(&self) -> bool {
+        self.uploading.as_ref().is_some_and(|uploading| uploading.deadlines.is_some())
+    }
+
+    fn poll_upload(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        let Some(Uploading { received, deadlines: Some(deadlines) }) = self.uploading.as_deref_mut() else {
+            return Poll::Ready(());
+        };
+        if received.poll_sent(cx).is_ready() {
+            return Poll::Ready(());
+        }
+        deadlines.poll_expired(cx).map(|reason| tracing::debug!(%reason, "the rest of an upload was given up"))
+    }
 }
 
 impl<M: Meter> Drop for Transfer<M> {
@@ -289,8 +329,17 @@ impl<M: Meter> Drop for Transfer<M> {
         if self.upstream.is_some() {
             self.abort(Ended::Left);
         }
-        if let Some(received) = self.uploading.take() {
-            received.put_back();
+        match self.uploading.take().map(|uploading| *uploading) {
+            Some(Uploading { received, deadlines: Some(_) }) => {
+                if received.is_sending() {
+                    received.give_up()
+                } else {
+                    received.put_back()
+                }
+                self.meter.ended(Ended::Whole, Instant::now());
+            }
+            Some(Uploading { received, deadlines: None }) => received.put_back(),
+            None => {}
         }
     }
 }

@@ -93,6 +93,7 @@ impl Pool {
         let shared = &self.shared;
         shared.http1.close_idle(address)
             || shared.http2.close_idle(address)
+            || shared.app_http2.close_idle(address)
             || shared.exclusive_http2.close_idle(address)
     }
 }

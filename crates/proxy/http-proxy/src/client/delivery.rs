@@ -36,7 +36,7 @@ pub struct Delivery {
     pub waits_for_backlog: bool,
     /// The upstream is an app, which unlike a sidecar may serve only a few connections at a time.
     pub is_to_app: bool,
-    /// In HTTP/2, the request has its connection to itself.
+    /// In HTTP/2, the request has its connection to an app to itself, as an upload always has.
     pub is_exclusive: bool,
     /// Forwards 1xx responses to the client.
     pub interim: Option<Interim>,

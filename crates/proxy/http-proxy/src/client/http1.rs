@@ -104,7 +104,7 @@ impl Http1 {
                 server.limit.closed_after(age);
                 continue;
             }
-            if age > server.limit.reuse_max(Stake::Nothing) {
+            if age > IDLE_MAX {
                 // The remaining connections are older still.
                 return None;
             }
@@ -169,7 +169,7 @@ impl Http1 {
 
     /// Records the idle timeout that the server advertises.
     pub(super) fn note_idle_timeout(&self, address: SocketAddr, timeout: Duration) {
-        self.servers.lock().by_address.entry(address).or_default().limit.hint(timeout);
+        self.servers.lock().by_address.entry(address).or_default().limit.closed_after(timeout);
     }
 
     /// Learns from a request that failed on a connection which had been idle for `age`.
@@ -185,7 +185,7 @@ impl Http1 {
     /// Drops all that is known of a server that has exited.
     pub(super) fn forget(&self, address: SocketAddr) {
         if let Some(server) = self.servers.lock().by_address.get_mut(&address) {
-            server.limit.forget();
+            server.limit = IdleLimit::default();
             server.resets = Resets::default();
             server.idle.clear();
         }

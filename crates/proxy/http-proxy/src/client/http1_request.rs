@@ -3,7 +3,6 @@
 use super::delivery::{Delivery, RETRY_BYTES_MAX};
 use super::http1::{Home, Http1, Idle};
 use super::{Pool, Received, SendError, pass_on};
-use crate::admission::memory;
 use crate::body::Body;
 use crate::body::request::RequestBody;
 use crate::message::headers;
@@ -50,7 +49,7 @@ impl Http1 {
         }
         let awaits_end = !body.is_end_stream() && body.size_hint().upper() == Some(0);
         let body = RequestBody::for_retry(body, |body| {
-            let may_fit = body.size_hint().lower() <= RETRY_BYTES_MAX as u64 && memory::transfer_limit().is_none();
+            let may_fit = body.size_hint().lower() <= RETRY_BYTES_MAX as u64;
             if may_fit { RETRY_BYTES_MAX } else { 0 }
         });
         let is_short = body.fits_prefix();

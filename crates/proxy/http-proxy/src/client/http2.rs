@@ -5,7 +5,7 @@ use super::{Pool, SendError};
 use crate::net::tls::upstream::UpstreamTls;
 use crate::protocol::h1::Break;
 use crate::protocol::h1::limits::ANSWER_HEAD_BYTES_MAX;
-use crate::protocol::http2::{Driver, Error, Link};
+use crate::protocol::http2::{Cancels, Driver, Error, Link};
 use crate::scheduling::wheel::{TICK, Wheel};
 use parking_lot::Mutex;
 use runtime::net::fds::{Room, Taken};
@@ -22,19 +22,21 @@ use tokio::time::Instant;
 pub(super) struct Limits {
     /// Concurrent streams.
     streams: u32,
-    /// Streams that we reset, in its whole life.
-    cancels: u32,
+    cancels: Cancels,
     /// Streams in its whole life.
     requests: u64,
 }
 
-/// Servers commonly allow at least 100 streams. Netty ends a connection that has had over 200 cancels, and the streams
-/// that are open at our last one may all be cancelled too.
-pub(super) const SHARED: Limits = Limits { streams: 100, cancels: 100, requests: u64::MAX };
+/// To a sidecar, or for one client alone. Netty ends a connection that has had over 200 cancels.
+pub(super) const SHARED: Limits =
+    Limits { streams: 100, cancels: Cancels { first: 200, most: 200 }, requests: u64::MAX };
+/// To an app. Tomcat runs 20 streams of a connection at a time, and bears only three cancels on a new one. The crate h2,
+/// and so tonic, ends a connection at 21 cancels that its server has not seen yet. Netty, Go and Node.js bear more.
+pub(super) const SHARED_AT_APP: Limits = Limits { cancels: Cancels { first: 3, most: 20 }, ..SHARED };
 /// One request at a time, and none after a cancel, as in HTTP/1. Hypercorn drops a connection's 1,001st request.
-pub(super) const EXCLUSIVE: Limits = Limits { streams: 1, cancels: 1, requests: 500 };
+pub(super) const EXCLUSIVE: Limits = Limits { streams: 1, cancels: Cancels { first: 1, most: 1 }, requests: 500 };
 
-/// With this many connections to a server, streams share them although one body may stall the others.
+/// With this many connections to a server, streams share them although they may harm each other.
 const SAFE_CONNECTIONS_MAX: usize = 256;
 /// The same once the server has greeted no new connection for this long while a request has waited.
 const SAFE_CONNECTION_WAIT: Duration = Duration::from_secs(1);
@@ -95,7 +97,7 @@ impl Drop for Stream {
 }
 
 impl Server {
-    /// A connection with capacity for one more stream. Unless `takes_any`, that stream is safe from the others' bodies.
+    /// A connection with capacity for one more stream. Unless `takes_any`, that stream is safe from the others.
     fn with_capacity(&self, limits: Limits, takes_any: bool) -> Option<(Link, Stream)> {
         let takes_any = takes_any || self.connections.len() >= SAFE_CONNECTIONS_MAX;
         let with_capacity = |Multiplexed { link, state }: &&Multiplexed| {
@@ -227,7 +229,7 @@ impl Http2 {
         let (socket, fd) = opened.map_err(|cause| SendError::NotSent { cause })?;
         let driver = Driver::of_server(socket, self.limits.streams, ANSWER_HEAD_BYTES_MAX);
         let connection = Multiplexed { link: driver.link().clone(), state: Arc::default() };
-        connection.link.retire_after(self.limits.cancels);
+        connection.link.limit_cancels(self.limits.cancels);
         let mut servers = self.servers.lock();
         let server = servers.entry(address).or_default();
         server.forget_closed();
@@ -258,7 +260,7 @@ async fn drive(mut driver: Driver, state: Arc<State>, servers: Arc<Servers>, add
     forget_closed(&servers, address);
 }
 
-/// Closes a spare connection, which was opened only to keep bodies apart. A burst of uploads would leave one for each.
+/// Closes a spare connection, which was opened only to keep streams apart. A burst of uploads would leave one for each.
 async fn close_when_unused(Multiplexed { link, state }: Multiplexed, wheel: Wheel) {
     while !state.closed.load(Ordering::Relaxed) {
         let requests = state.requests.load(Ordering::Relaxed);

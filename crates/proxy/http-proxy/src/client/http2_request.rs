@@ -11,7 +11,6 @@ use crate::message::name::Name;
 use crate::message::request::RequestHead;
 use crate::message::response::Reply;
 use crate::protocol::cause::Cause;
-use crate::protocol::h1::limits::INTERIM_MAX;
 use crate::protocol::h1::{Break, Hold};
 use crate::protocol::http2::{Error, Incoming, Pipe, Reason, Receiving, Responded, Stopped, Unprocessed, for_server};
 use http::{Method, StatusCode};
@@ -21,6 +20,7 @@ use std::future::{Future, poll_fn};
 use std::net::SocketAddr;
 use std::task::Poll;
 use std::time::Duration;
+use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 /// How long refusals are retried, from the first. A time rather than a count, so
@@ -76,9 +76,9 @@ impl Http2 {
                 Ok((receiving, sending)) => {
                     let pipe = sending.map(|sending| Pipe::new(sending, body.rewound()));
                     match response(receiving, pipe, head, delivery).await {
-                        Ok(reply) => {
+                        Ok((reply, upload)) => {
                             body.commit();
-                            return Ok(Reply { head: reply.head, body: Received::http2(reply.body, stream) });
+                            return Ok(Reply { head: reply.head, body: Received::http2(reply.body, upload, stream) });
                         }
                         Err(Failure::Body) => {
                             return Err(SendError::broken("the request body failed", Break::RequestBody));
@@ -138,18 +138,14 @@ async fn response(
     mut pipe: Option<Pipe>,
     request: &RequestHead,
     delivery: &mut Delivery,
-) -> Result<Reply<Incoming>, Failure> {
-    let mut interims = 0;
+) -> Result<(Reply<Incoming>, Option<JoinHandle<()>>), Failure> {
     let Responded { head, length } = poll_fn(|cx| {
         let head = receiving.poll_response(cx);
         for interim in receiving.take_interim() {
             if interim.head.status() == StatusCode::CONTINUE {
                 delivery.hold = Hold::No;
             }
-            interims += 1;
-            if let Some(client) = delivery.interim.as_ref()
-                && interims <= INTERIM_MAX
-            {
+            if let Some(client) = &delivery.interim {
                 pass_on(client, request, interim.head);
             }
         }
@@ -166,14 +162,10 @@ async fn response(
     })
     .await?;
     // A held body stays unread if the server has turned the request down.
-    if let Some(pipe) = pipe
-        && (matches!(delivery.hold, Hold::No) || head.status().is_success())
-    {
-        tokio::spawn(pipe);
-    }
+    let upload = pipe.filter(|_| matches!(delivery.hold, Hold::No) || head.status().is_success()).map(tokio::spawn);
     let body = match request.method == Method::CONNECT && head.status() == StatusCode::OK {
         true => Incoming::shut(Some(receiving)),
         false => Incoming::new(Some(receiving), length),
     };
-    Ok(Reply { head, body })
+    Ok((Reply { head, body }, upload))
 }

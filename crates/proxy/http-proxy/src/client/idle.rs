@@ -12,9 +12,6 @@ pub(crate) const IDLE_MAX: Duration = Duration::from_secs(90);
 const UNPROVEN_MAX: Duration = Duration::from_millis(150);
 /// The same for [`Stake::Accepted`]. Common idle timeouts are two seconds or more.
 const UNPROVEN_MAX_TRUSTING: Duration = Duration::from_secs(1);
-/// An earlier close may just be the server exiting. It counts after [`DOUBTFUL_MAX`] in a row.
-const DOUBTFUL: Duration = Duration::from_millis(100);
-const DOUBTFUL_MAX: u8 = 3;
 
 /// What is lost if a connection is closed at the moment of its use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,57 +25,48 @@ pub(crate) enum Stake {
 }
 
 /// The estimate for one server.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct IdleLimit {
-    shortest: Option<Duration>,
-    /// The longest that a connection is known to have been kept.
-    kept: Duration,
-    doubtful: u8,
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum IdleLimit {
+    /// No close has been seen, and a connection has been kept for this long.
+    AtLeast(Duration),
+    /// A close lowers it, and a connection that outlives it raises it again. The close may have been a reload.
+    About(Duration),
+}
+
+impl Default for IdleLimit {
+    fn default() -> IdleLimit {
+        IdleLimit::AtLeast(Duration::ZERO)
+    }
 }
 
 impl IdleLimit {
-    /// Records that the server closed a connection after `age` idle.
+    /// Records that the server closed a connection after `age` idle, or advertises that it will.
     pub(crate) fn closed_after(&mut self, age: Duration) {
-        if age < DOUBTFUL {
-            self.doubtful += 1;
-            if self.doubtful < DOUBTFUL_MAX {
-                return;
-            }
-        }
-        self.doubtful = 0;
-        self.hint(age);
-    }
-
-    /// Records the timeout that the server advertises (`Keep-Alive: timeout=…`).
-    pub(crate) fn hint(&mut self, limit: Duration) {
-        self.shortest = Some(self.shortest.map_or(limit, |known| known.min(limit)));
+        *self = match *self {
+            IdleLimit::AtLeast(_) => IdleLimit::About(age),
+            IdleLimit::About(known) => IdleLimit::About(known.min(age)),
+        };
     }
 
     /// True if surviving for `age` would change the estimate.
     pub(crate) fn would_learn(&self, age: Duration) -> bool {
-        age > self.kept
+        let (IdleLimit::AtLeast(known) | IdleLimit::About(known)) = self;
+        age > *known
     }
 
-    /// Records that a connection still worked after `age` idle.
+    /// Records that a connection was still open after `age` idle.
     pub(crate) fn worked_after(&mut self, age: Duration) {
-        self.kept = self.kept.max(age);
-        if age >= DOUBTFUL {
-            self.doubtful = 0;
-        }
-    }
-
-    /// Resets the estimate after the server has exited.
-    pub(crate) fn forget(&mut self) {
-        *self = IdleLimit::default();
+        let (IdleLimit::AtLeast(known) | IdleLimit::About(known)) = self;
+        *known = age.max(*known);
     }
 
     /// The longest idle time after which a connection may be reused.
     pub(crate) fn reuse_max(&self, stake: Stake) -> Duration {
-        match (self.shortest, stake) {
-            (Some(shortest), _) => (shortest * 3 / 4).min(IDLE_MAX),
-            (None, Stake::Nothing) => IDLE_MAX,
-            (None, Stake::Request) => (self.kept * 3 / 4).max(UNPROVEN_MAX),
-            (None, Stake::Accepted) => (self.kept * 3 / 4).max(UNPROVEN_MAX_TRUSTING),
+        match (*self, stake) {
+            (_, Stake::Nothing) => IDLE_MAX,
+            (IdleLimit::About(limit), _) => limit.min(IDLE_MAX) * 3 / 4,
+            (IdleLimit::AtLeast(kept), Stake::Request) => (kept * 3 / 4).max(UNPROVEN_MAX),
+            (IdleLimit::AtLeast(kept), Stake::Accepted) => (kept * 3 / 4).max(UNPROVEN_MAX_TRUSTING),
         }
     }
 }
@@ -92,18 +80,17 @@ mod tests {
     }
 
     #[test]
-    fn connections_are_reused_for_three_quarters_of_the_shortest_idle_timeout_seen() {
+    fn a_close_lowers_the_limit_of_requests_that_cannot_be_retried_and_a_survivor_raises_it() {
         let mut limit = IdleLimit::default();
-        assert_eq!((limit.reuse_max(Stake::Nothing), limit.reuse_max(Stake::Request)), (IDLE_MAX, UNPROVEN_MAX));
+        let both = |limit: &IdleLimit| (limit.reuse_max(Stake::Nothing), limit.reuse_max(Stake::Request));
+        assert_eq!(both(&limit), (IDLE_MAX, UNPROVEN_MAX));
         limit.closed_after(ms(5000));
-        assert_eq!((limit.reuse_max(Stake::Nothing), limit.reuse_max(Stake::Request)), (ms(3750), ms(3750)));
-        limit.closed_after(ms(200));
+        assert_eq!(both(&limit), (IDLE_MAX, ms(3750)));
+        limit.closed_after(ms(4));
         limit.closed_after(ms(400));
-        assert_eq!(limit.reuse_max(Stake::Nothing), ms(150));
-        limit.forget();
-        assert_eq!(limit.reuse_max(Stake::Nothing), IDLE_MAX);
-        limit.hint(Duration::from_secs(1_000_000));
-        assert_eq!(limit.reuse_max(Stake::Nothing), IDLE_MAX);
+        assert_eq!(both(&limit), (IDLE_MAX, ms(3)));
+        limit.worked_after(ms(2000));
+        assert_eq!(both(&limit), (IDLE_MAX, ms(1500)));
     }
 
     #[test]
@@ -117,20 +104,5 @@ mod tests {
         assert_eq!(limit.reuse_max(Stake::Request), ms(3000));
         limit.closed_after(ms(2000));
         assert_eq!(limit.reuse_max(Stake::Request), ms(1500));
-        limit.forget();
-        assert_eq!(limit.reuse_max(Stake::Request), UNPROVEN_MAX);
-    }
-
-    #[test]
-    fn a_server_exit_is_not_mistaken_for_a_short_idle_timeout() {
-        let mut limit = IdleLimit::default();
-        limit.closed_after(ms(3));
-        limit.closed_after(ms(4));
-        limit.worked_after(ms(150));
-        limit.closed_after(ms(3));
-        limit.closed_after(ms(4));
-        assert_eq!(limit.reuse_max(Stake::Nothing), IDLE_MAX);
-        limit.closed_after(ms(8));
-        assert_eq!(limit.reuse_max(Stake::Nothing), ms(6));
     }
 }

@@ -24,16 +24,17 @@ pub use protocol::{AppProtocol, Greeting};
 pub use received::Received;
 
 use crate::body::Body;
-use crate::message::headers;
 use crate::message::name::Name;
 use crate::message::request::RequestHead;
 use crate::message::response::{Reply, ResponseHead};
+use crate::message::{grpc_status, headers};
 use crate::net::tls::upstream::UpstreamTls;
 use crate::protocol::h1::Interim;
 use crate::scheduling::wheel::Wheel;
 use connect::Connector;
 use delivery::Delivery;
 use http::{Request, Response, StatusCode, Version};
+use http_body::Body as _;
 use http1::Http1;
 use http2::Http2;
 use runtime::net::fds::Budget;
@@ -51,7 +52,7 @@ struct Shared {
     connector: Connector,
     http1: Arc<Http1>,
     http2: Http2,
-    /// For [`Delivery::is_exclusive`].
+    app_http2: Http2,
     exclusive_http2: Http2,
     unverified_tls: OnceLock<private::PrivatePool>,
 }
@@ -64,6 +65,7 @@ impl Pool {
         let shared = Shared {
             http1: Http1::new(connector.clone()),
             http2: Http2::new(connector.clone(), http2::SHARED),
+            app_http2: Http2::new(connector.clone(), http2::SHARED_AT_APP),
             exclusive_http2: Http2::new(connector.clone(), http2::EXCLUSIVE),
             connector,
             unverified_tls: OnceLock::new(),
@@ -108,10 +110,20 @@ impl Pool {
         delivery: &'a mut Delivery,
     ) -> impl Future<Output = Result<Reply<Received>, SendError>> {
         if head.version == Version::HTTP_2 {
-            let http2 = if delivery.is_exclusive { &self.shared.exclusive_http2 } else { &self.shared.http2 };
-            return Either::Left(http2.send(address, head, body, delivery, self));
+            return Either::Left(self.http2_for(head, &body, delivery).send(address, head, body, delivery, self));
         }
         Either::Right(self.shared.http1.send(address, head, body, delivery, self))
+    }
+
+    #[inline]
+    fn http2_for(&self, head: &RequestHead, body: &Body, delivery: &Delivery) -> &Http2 {
+        // A login holds for one connection.
+        if !delivery.is_to_app || delivery.has_login {
+            return &self.shared.http2;
+        }
+        // Servers have further limits for the bodies on a connection, which gRPC's own clients share too.
+        let is_upload = !body.is_end_stream() && !grpc_status::is_call(head);
+        if is_upload || delivery.is_exclusive { &self.shared.exclusive_http2 } else { &self.shared.app_http2 }
     }
 
     /// [`Pool::forward`] in the `http` crate's types, for probes and scrapes. With an [`UpstreamTls`] among the request's
@@ -133,6 +145,8 @@ impl Pool {
 fn pass_on(client: &Interim, request: &RequestHead, mut response: ResponseHead) {
     if !(request.has(Name::Expect) && response.status() == StatusCode::CONTINUE) {
         headers::to_client(&mut response, false, false);
+        // HTTP/2 clients fail the stream over it.
+        response.remove(Name::ContentLength);
         client.send_fields(response.status(), &response);
     }
 }

@@ -3,11 +3,17 @@
 use super::http1::Home;
 use super::http2::Stream;
 use crate::body::{Body, BodyError};
+use crate::message::headers;
+use crate::message::response::Reply;
 use crate::protocol::{h1, http2};
+use crate::server::refusal::Refusal;
+use crate::server::tunnel::check_upgrade;
 use bytes::Bytes;
+use http::StatusCode;
 use http_body::{Body as HttpBody, Frame, SizeHint};
 use std::pin::Pin;
 use std::task::{Context, Poll};
+use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 /// The body of a response. Dropped before its end, it ends the exchange: the
@@ -15,8 +21,16 @@ use tokio::time::Instant;
 pub struct Received(pub(crate) Source);
 
 pub(crate) enum Source {
-    Http1 { body: h1::Received<Body>, home: Home },
-    Http2 { body: http2::Incoming, _stream: Stream },
+    Http1 {
+        body: h1::Received<Body>,
+        home: Home,
+    },
+    /// `upload` is the task that sends the rest of the request's body.
+    Http2 {
+        body: http2::Incoming,
+        upload: Option<JoinHandle<()>>,
+        _stream: Stream,
+    },
 }
 
 impl Received {
@@ -24,8 +38,8 @@ impl Received {
         Received(Source::Http1 { body, home })
     }
 
-    pub(super) fn http2(body: http2::Incoming, stream: Stream) -> Received {
-        Received(Source::Http2 { body, _stream: stream })
+    pub(super) fn http2(body: http2::Incoming, upload: Option<JoinHandle<()>>, stream: Stream) -> Received {
+        Received(Source::Http2 { body, upload, _stream: stream })
     }
 
     /// Returns the connection to its pool after the body's end.
@@ -53,10 +67,29 @@ impl Received {
         }
     }
 
-    /// Whether the request's body advances only while this is polled, and has not ended.
+    /// Whether the request's body is still being sent.
     #[inline]
     pub(crate) fn is_sending(&self) -> bool {
-        matches!(&self.0, Source::Http1 { body, .. } if body.is_sending())
+        match &self.0 {
+            Source::Http1 { body, .. } => body.is_sending(),
+            Source::Http2 { upload, .. } => upload.as_ref().is_some_and(|upload| !upload.is_finished()),
+        }
+    }
+
+    /// After the response's end: ready once the request's body has been sent, or either side has given it up.
+    pub(crate) fn poll_sent(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        match &mut self.0 {
+            Source::Http1 { body, .. } => body.poll_sent(cx),
+            Source::Http2 { upload: Some(upload), .. } => Pin::new(upload).poll(cx).map(drop),
+            Source::Http2 { upload: None, .. } => Poll::Ready(()),
+        }
+    }
+
+    /// Ends the exchange, although the request's body has not been sent.
+    pub(crate) fn give_up(self) {
+        if let Source::Http2 { upload: Some(upload), .. } = &self.0 {
+            upload.abort();
+        }
     }
 
     /// Keeps the request body moving while the response is not read. Over HTTP/2, a task of its own does that.
@@ -72,6 +105,24 @@ impl Received {
             Source::Http1 { body, .. } => body.take_upgraded(),
             Source::Http2 { .. } => None,
         }
+    }
+}
+
+impl Reply<Received> {
+    /// Checks an upstream's response, and removes what is not for the client. `offered` returns the protocols to which
+    /// the client has asked to upgrade. A sidecar's own headers, such as its reason code, stay unless `is_from_app`.
+    ///
+    /// # Errors
+    /// The refusal to send in its place.
+    #[inline]
+    pub fn accept<'o>(&mut self, offered: impl FnOnce() -> Option<&'o [u8]>, is_from_app: bool) -> Result<(), Refusal> {
+        let is_switching = self.head.status() == StatusCode::SWITCHING_PROTOCOLS;
+        if is_switching {
+            check_upgrade(offered(), &self.head)?;
+        }
+        self.head.reads_on = self.body.is_sending() && self.head.status().is_success();
+        headers::to_client(&mut self.head, is_from_app, is_switching);
+        Ok(())
     }
 }
 

@@ -67,7 +67,6 @@ pub(crate) const HOP_BY_HOP: Names = Names::of(&[
     Name::ProxyAuthenticate,
     Name::ProxyAuthorization,
     Name::Te,
-    Name::Trailer,
     Name::TransferEncoding,
     Name::Upgrade,
 ]);
@@ -228,7 +227,7 @@ fn strip_with_exceptions(fields: &mut Fields, is_switching: bool) {
     // Announced trailers stay announced.
     let announced = Vec::from_iter(fields.get_all(Name::Trailer).filter_map(without_hidden_names));
     strip_hop_by_hop(fields);
-    fields.remove(if is_switching { Name::Te.into() } else { HOP_BY_HOP });
+    fields.remove(if is_switching { Name::Te.into() } else { HOP_BY_HOP }.with(Name::Trailer));
     announced.iter().for_each(|line| fields.append(Name::Trailer, line));
 }
 

@@ -22,6 +22,10 @@ pub struct ResponseHead {
     pub version: Version,
     /// Over HTTP/1, the start of the response is buffered as by Go's server, so that one that fails early sends nothing.
     pub is_withheld: bool,
+    /// It is a 2xx, and its sender still gets the rest of the request's body.
+    pub reads_on: bool,
+    /// The sender closes its connection after it.
+    pub(crate) is_last: bool,
     /// Over HTTP/1, the connection closes instead.
     pub(crate) hangs_up: bool,
     /// Over HTTP/2, the stream is refused instead.
@@ -38,6 +42,8 @@ impl ResponseHead {
             reason: None,
             version,
             is_withheld: false,
+            reads_on: false,
+            is_last: false,
             hangs_up: false,
             refuses_stream: false,
         }

@@ -16,11 +16,13 @@ pub(super) fn is_plain(target: &[u8]) -> bool {
 /// Parses an origin-form target. Also returns the raw target if it has bytes that a URI cannot hold.
 #[cold]
 pub(super) fn escape(raw: &[u8]) -> Option<(PathAndQuery, Option<Vec<u8>>)> {
+    // Without its fragment it would name another resource, and with it the app would get what routing has not seen.
+    if raw.contains(&b'#') {
+        return None;
+    }
     if let Ok(path) = PathAndQuery::try_from(raw) {
         return Some((path, None));
     }
-    // The URI drops a fragment, so the app must not get what routing has not seen.
-    let raw = raw.split(|byte| *byte == b'#').next()?;
     let escaped: String = raw.iter().map(|byte| escaped(*byte)).collect::<Option<_>>()?;
     Some((escaped.parse().ok()?, Some(raw.to_vec())))
 }
@@ -47,6 +49,6 @@ mod tests {
         assert_eq!(path.as_str(), "/a%3Cb%3E&c='x'%5C%22?y=%22q%22");
         assert_eq!(kept.unwrap(), b"/a<b>&c='x'\\%22?y=\"q\"");
         assert_eq!(raw("/<\u{e4}").unwrap().0.as_str(), "/%3C%C3%A4");
-        assert!(raw("/a b").is_none() && raw("/a\x01").is_none());
+        assert!(raw("/a b").is_none() && raw("/a\x01").is_none() && raw("/a/#b").is_none());
     }
 }

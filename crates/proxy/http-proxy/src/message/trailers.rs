@@ -34,7 +34,7 @@ pub(crate) fn filter_request(trailers: &mut HeaderMap) {
 
 /// Removes from a response's trailers what its head loses too.
 pub(crate) fn filter_response(trailers: &mut HeaderMap, is_from_app: bool) {
-    remove_if(trailers, |name| headers::hidden_from_client(is_from_app).has(Name::of(name)));
+    remove_if(trailers, |name| HOP_BY_HOP.and(headers::hidden_from_client(is_from_app)).has(Name::of(name)));
 }
 
 fn remove_if(trailers: &mut HeaderMap, is_removed: impl Fn(&[u8]) -> bool) {

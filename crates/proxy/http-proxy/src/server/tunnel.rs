@@ -62,7 +62,7 @@ const HALF_CLOSED_WEBSOCKET: Duration = Duration::from_secs(1);
 /// # Errors
 /// The refusal to send in its place, with Knative's text.
 #[cold]
-pub fn check_upgrade(offered: Option<&[u8]>, response: &Fields) -> Result<(), Refusal> {
+pub(crate) fn check_upgrade(offered: Option<&[u8]>, response: &Fields) -> Result<(), Refusal> {
     let offered = offered.unwrap_or_default();
     let chosen = headers::upgrade_protocol(response).unwrap_or_default();
     let is_offered = |protocol: &[u8]| upgrade_offers(offered).any(|offer| offer.eq_ignore_ascii_case(protocol));

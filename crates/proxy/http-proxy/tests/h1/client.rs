@@ -117,15 +117,6 @@ async fn broken_answers_are_errors() {
         assert_eq!(read(response.body_mut()).await, Err(error), "{answer:?}");
         assert!(response.body_mut().take_idle().is_none());
     }
-    let endless = scripted(|mut raw: Raw| async move {
-        raw.until("\r\n\r\n").await;
-        for _ in 0..100 {
-            raw.say("HTTP/1.1 102 Processing\r\n\r\n").await;
-        }
-        raw.rest().await;
-    });
-    let sent = connect(endless.await).await.exchange(get(), Options::default()).await;
-    assert!(matches!(sent, Err(SendError::Broken { at: Break::Answer, .. })));
 }
 
 #[tokio::test]

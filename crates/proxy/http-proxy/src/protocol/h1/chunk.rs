@@ -1,7 +1,6 @@
 //! The chunked decoder.
 //!
-//! Lines must end in CRLF, because a chunk size that two parsers read differently allows request
-//! smuggling.
+//! A request's lines must end in CRLF, because a chunk size that two parsers read differently allows request smuggling.
 
 use super::limits::{CHUNK_DIGITS_MAX, CHUNK_LINE_BYTES_MAX, TRAILER_BYTES_MAX, TRAILERS_MAX};
 use super::lines::trim_blanks_end;
@@ -25,6 +24,13 @@ pub(super) enum Chunked {
     Done,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum LineEnds {
+    CrLf,
+    /// A bare LF too, as clients accept in a response.
+    Any,
+}
+
 /// One step of decoding a body.
 #[derive(Debug)]
 pub(super) enum Piece {
@@ -36,15 +42,15 @@ pub(super) enum Piece {
 }
 
 impl Chunked {
-    pub(super) fn decode(&mut self, input: &mut BytesMut) -> Result<Piece, &'static str> {
+    pub(super) fn decode(&mut self, input: &mut BytesMut, ends: LineEnds) -> Result<Piece, &'static str> {
         loop {
             match *self {
                 Chunked::Size => {
-                    let Some(line) = line_end(input)? else {
+                    let Some((line, next)) = line_end(input, ends)? else {
                         return if may_be_size(input) { Ok(Piece::More) } else { Err(BAD_SIZE) };
                     };
                     let size = size(&input[..line])?;
-                    input.advance(line + 2);
+                    input.advance(next);
                     *self = if size == 0 { Chunked::Trailers } else { Chunked::Data(size) };
                 }
                 Chunked::Data(left) => {
@@ -63,12 +69,16 @@ impl Chunked {
                         input.advance(2);
                         *self = Chunked::Size;
                     }
+                    _ if ends == LineEnds::Any && input.starts_with(b"\n") => {
+                        input.advance(1);
+                        *self = Chunked::Size;
+                    }
                     Some(_) => return Err("malformed chunked encoding"),
                     None if input.first().is_none_or(|byte| *byte == b'\r') => return Ok(Piece::More),
                     None => return Err("malformed chunked encoding"),
                 },
                 Chunked::Trailers => {
-                    let Some(trailers) = trailers(input)? else { return Ok(Piece::More) };
+                    let Some(trailers) = trailers(input, ends)? else { return Ok(Piece::More) };
                     *self = Chunked::Done;
                     return Ok(if trailers.is_empty() { Piece::End } else { Piece::Trailers(trailers) });
                 }
@@ -95,11 +105,12 @@ fn may_be_size(start: &[u8]) -> bool {
     }
 }
 
-/// Length of the line that the input begins with, without its CRLF.
-fn line_end(input: &[u8]) -> Result<Option<usize>, &'static str> {
+/// Length of the line that the input begins with, without its end and with it.
+fn line_end(input: &[u8], ends: LineEnds) -> Result<Option<(usize, usize)>, &'static str> {
     let window = &input[..input.len().min(CHUNK_LINE_BYTES_MAX)];
     match window.iter().position(|byte| *byte == b'\n') {
-        Some(at) if at > 0 && window[at - 1] == b'\r' => Ok(Some(at - 1)),
+        Some(at) if at > 0 && window[at - 1] == b'\r' => Ok(Some((at - 1, at + 1))),
+        Some(at) if ends == LineEnds::Any => Ok(Some((at, at + 1))),
         Some(_) => Err("chunked line ends with bare LF"),
         None if window.len() == CHUNK_LINE_BYTES_MAX => Err("chunked line too long"),
         None => Ok(None),
@@ -129,7 +140,7 @@ fn size(line: &[u8]) -> Result<u64, &'static str> {
 }
 
 /// Parses the trailer section; `None` while it is incomplete.
-fn trailers(input: &mut BytesMut) -> Result<Option<HeaderMap>, &'static str> {
+fn trailers(input: &mut BytesMut, ends: LineEnds) -> Result<Option<HeaderMap>, &'static str> {
     if input.starts_with(b"\r\n") {
         input.advance(2);
         return Ok(Some(HeaderMap::new()));
@@ -142,7 +153,7 @@ fn trailers(input: &mut BytesMut) -> Result<Option<HeaderMap>, &'static str> {
         Ok(httparse::Status::Partial) | Err(httparse::Error::TooManyHeaders) => return Err("trailers too large"),
         Err(_) => return Err("invalid trailer"),
     };
-    if has_bare_lf(&window[..length]) {
+    if ends == LineEnds::CrLf && has_bare_lf(&window[..length]) {
         return Err("invalid trailer");
     }
     let mut trailers = HeaderMap::with_capacity(fields.len());
@@ -173,7 +184,7 @@ mod tests {
         let mut trailers = HeaderMap::new();
         let mut fed = 0;
         loop {
-            match chunked.decode(&mut buffer)? {
+            match chunked.decode(&mut buffer, LineEnds::CrLf)? {
                 Piece::Data(bytes) => data.extend_from_slice(&bytes),
                 Piece::Trailers(fields) => trailers.extend(fields),
                 Piece::End => return Ok((data, trailers, buffer.len() + input.len() - fed)),
@@ -256,7 +267,7 @@ mod tests {
     fn the_last_data_is_known_to_be_the_last_when_the_end_is_here() {
         let mut chunked = Chunked::Size;
         let mut buffer = BytesMut::from(&b"2\r\nok\r\n0\r\n\r\n"[..]);
-        assert!(matches!(chunked.decode(&mut buffer), Ok(Piece::Data(_))));
+        assert!(matches!(chunked.decode(&mut buffer, LineEnds::CrLf), Ok(Piece::Data(_))));
         assert!(matches!(chunked, Chunked::Done));
     }
 }

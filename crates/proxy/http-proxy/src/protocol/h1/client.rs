@@ -2,7 +2,7 @@
 
 use super::feed::{Fed, Feed};
 use super::inbox::Inbox;
-use super::limits::{ANSWER_HEAD_BYTES_MAX, INTERIM_MAX};
+use super::limits::ANSWER_HEAD_BYTES_MAX;
 use super::lines::Scan;
 use super::outgoing::{Break, Hold, SendError, Unsent, framing, write_head};
 use super::received::Received;
@@ -33,12 +33,9 @@ pub(super) struct Wire<B> {
     pub(super) socket: Socket,
     pub(super) inbox: Inbox,
     pub(super) out: Outbox,
-    /// A write failed, but a response may still be readable.
-    write_failed: bool,
+    writing: Writing,
     /// Responses are read as by Knative.
-    is_strict: bool,
-    /// The first error of a write. It consumes the socket's error, which a read then does not report.
-    write_error: Option<io::ErrorKind>,
+    pub(super) is_strict: bool,
     /// Set while the upstream does not take the request body.
     blocked: Option<Blocked>,
     /// A request's body, until it has been sent.
@@ -46,21 +43,42 @@ pub(super) struct Wire<B> {
     pub(super) hold: Hold,
 }
 
+/// Whether a request can be written whole. If not, a response may still be readable.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Writing {
+    Open,
+    /// The upstream has responded while the body waited for `100 Continue`.
+    Withheld,
+    /// With the first error of a write. That consumes the socket's error, which a read then does not report.
+    Failed(io::ErrorKind),
+}
+
 /// A request whose response head is awaited.
 pub struct Call<B> {
-    /// `Ok(None)` once a byte of the request is written.
-    start: Result<Option<Start>, Box<SendError<B>>>,
+    progress: Progress<B>,
     scan: Scan,
     method: Method,
-    interims: u8,
     /// The largest head of a response, in bytes.
     pub(crate) head_bytes_max: usize,
+}
+
+enum Progress<B> {
+    /// No byte has been written, so the whole request can be recovered.
+    Starting(Start),
+    /// It cannot begin.
+    Failed(Box<SendError<B>>),
+    Started,
 }
 
 impl<B> Call<B> {
     /// For a request that has been sent.
     pub(crate) fn sent(method: Method) -> Call<B> {
-        Call { start: Ok(None), scan: Scan::default(), method, interims: 0, head_bytes_max: ANSWER_HEAD_BYTES_MAX }
+        Call::of(Progress::Started, method)
+    }
+
+    #[inline]
+    fn of(progress: Progress<B>, method: Method) -> Call<B> {
+        Call { progress, scan: Scan::default(), method, head_bytes_max: ANSWER_HEAD_BYTES_MAX }
     }
 }
 
@@ -80,17 +98,7 @@ where
         let blocked = None;
         let feed = None;
         let hold = Hold::No;
-        Connection(Box::new(Wire {
-            socket,
-            inbox,
-            out,
-            write_failed: false,
-            is_strict: false,
-            write_error: None,
-            blocked,
-            feed,
-            hold,
-        }))
+        Connection(Box::new(Wire { socket, inbox, out, writing: Writing::Open, is_strict: false, blocked, feed, hold }))
     }
 
     pub(crate) fn set_strict(&mut self, is_strict: bool) {
@@ -124,8 +132,11 @@ where
     /// `Expect: 100-continue`.
     #[inline(always)]
     pub(crate) fn begin(&mut self, head: &RequestHead, body: Unsent<B>, hold: Hold) -> Call<B> {
-        let start = self.0.start(head, body, hold).map_err(|error| Box::new(broken(error, Break::RequestBody)));
-        Call { start: start.map(Some), ..Call::sent(head.method.clone()) }
+        let progress = match self.0.start(head, body, hold) {
+            Ok(start) => Progress::Starting(start),
+            Err(error) => Progress::Failed(Box::new(broken(error, Break::RequestBody))),
+        };
+        Call::of(progress, head.method.clone())
     }
 
     /// Begins a call on a connection that may be stale.
@@ -136,7 +147,7 @@ where
         }
         self.0.hold = hold;
         let error = SendError::NotSent { unsent: Box::new(body), cause: "the connection is closed".into() };
-        Call { start: Err(Box::new(error)), ..Call::sent(head.method.clone()) }
+        Call::of(Progress::Failed(Box::new(error)), head.method.clone())
     }
 
     /// Sends the request, and waits for the head of the final response. `on_interim` gets the others, in order.
@@ -147,12 +158,14 @@ where
         cx: &mut Context<'_>,
     ) -> Poll<Result<Responded, SendError<B>>> {
         let wire = &mut *self.0;
-        let is_started = match &mut call.start {
-            Ok(Some(start)) => start.poll(wire, cx)?.is_ready(),
-            Ok(None) | Err(_) => true,
+        let is_started = match &mut call.progress {
+            Progress::Starting(start) => start.poll(wire, cx)?.is_ready(),
+            Progress::Failed(_) | Progress::Started => true,
         };
         if is_started {
-            std::mem::replace(&mut call.start, Ok(None)).map_err(|error| *error)?;
+            if let Progress::Failed(error) = std::mem::replace(&mut call.progress, Progress::Started) {
+                return Poll::Ready(Err(*error));
+            }
             wire.pump(cx).map_err(|error| broken(error, Break::RequestBody))?;
         }
         call.poll_head(wire, on_interim, cx)
@@ -160,11 +173,11 @@ where
 
     /// The response, whose body owns the connection and keeps sending the rest of the request body.
     #[inline]
-    pub fn into_reply(mut self, Responded { head, decoder, keep_alive, upgrade }: Responded) -> Reply<Received<B>> {
+    pub fn into_reply(mut self, Responded { mut head, decoder, keep_alive, upgrade }: Responded) -> Reply<Received<B>> {
+        head.is_last = !keep_alive;
         if !matches!(self.0.hold, Hold::No) {
-            // The upstream responded without a `100 Continue`.
             self.0.feed = None;
-            self.0.write_failed = true;
+            self.0.writing = Writing::Withheld;
         }
         Reply { head, body: Received::new(self, decoder, keep_alive, upgrade) }
     }
@@ -177,7 +190,8 @@ where
     /// After a close without a response: true on proof that the upstream did not read the request. Under TLS the
     /// request's length on the wire is unknown, so there is none.
     pub(crate) async fn proves_unread(self) -> bool {
-        let Wire { socket, inbox, out, write_error, .. } = *self.0;
+        let Wire { socket, inbox, out, writing, .. } = *self.0;
+        let write_error = if let Writing::Failed(error) = writing { Some(error) } else { None };
         inbox.ended && socket.is_plaintext() && unread::is_proven(socket.tcp(), out.sent, write_error).await
     }
 
@@ -211,7 +225,6 @@ where
         let mut encoder = framing(head, &body);
         self.hold = hold.for_request(head);
         self.out.sent = 0;
-        self.write_failed = false;
         write_head(head, encoder, self.out.small());
         if let Some(begun) = &body.begun {
             encoder.data(begun.clone(), &mut self.out).map_err(|error| error.to_string())?;
@@ -239,7 +252,6 @@ where
             match (flushed, fed) {
                 (Poll::Ready(Err(error)), _) => {
                     // The upstream may have responded before closing.
-                    self.write_failed = true;
                     self.note_write_error(&error);
                     self.feed = None;
                     self.out.clear();
@@ -256,12 +268,14 @@ where
     }
 
     pub(super) fn note_write_error(&mut self, error: &io::Error) {
-        self.write_error.get_or_insert(error.kind());
+        if self.writing == Writing::Open {
+            self.writing = Writing::Failed(error.kind());
+        }
     }
 
     /// True once all of the request has been written.
     pub(super) fn is_sent(&self) -> bool {
-        self.feed.is_none() && self.out.is_empty() && !self.write_failed
+        self.feed.is_none() && self.out.is_empty() && self.writing == Writing::Open
     }
 }
 
@@ -291,10 +305,6 @@ where
                 }
                 Err(cause) => return Poll::Ready(Err(broken(cause, Break::Answer))),
                 Ok(Some(interim)) if interim.is_interim() => {
-                    self.interims += 1;
-                    if usize::from(self.interims) > INTERIM_MAX {
-                        return Poll::Ready(Err(broken("too many 1xx responses", Break::Answer)));
-                    }
                     if interim.head.status() == StatusCode::CONTINUE && !matches!(wire.hold, Hold::No) {
                         wire.hold = Hold::No;
                         wire.pump(cx).map_err(|error| broken(error, Break::RequestBody))?;

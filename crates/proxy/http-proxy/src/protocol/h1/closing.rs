@@ -1,6 +1,6 @@
 //! The ends of a connection that take time: a refusal, the unread rest of a body, and the close.
 
-use super::chunk::Piece;
+use super::chunk::{LineEnds, Piece};
 use super::exchange::After;
 use super::inbox::Inbox;
 use super::limits::{DRAIN_TIME_MAX, LINGER_TIME_MAX};
@@ -45,7 +45,7 @@ pub(super) async fn drain(link: &Link, wheel: &Wheel) -> bool {
 
 fn poll_drain(state: &mut State, cx: &mut Context<'_>) -> Poll<bool> {
     loop {
-        match state.decoder.decode(&mut state.inbox.bytes) {
+        match state.decoder.decode(&mut state.inbox.bytes, LineEnds::CrLf) {
             Ok(Piece::Data(_)) => {}
             Ok(Piece::End | Piece::Trailers(_)) => return Poll::Ready(true),
             Err(_) => return Poll::Ready(false),

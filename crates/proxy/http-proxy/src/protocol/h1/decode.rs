@@ -1,7 +1,7 @@
 //! Decodes a body in any framing.
 
 use super::buffers;
-use super::chunk::{Chunked, Piece};
+use super::chunk::{Chunked, LineEnds, Piece};
 use super::error::BodyError;
 use bytes::BytesMut;
 use http_body::SizeHint;
@@ -20,7 +20,7 @@ impl Decoder {
     pub(super) const EMPTY: Decoder = Decoder::Length(0);
 
     /// The next piece of the body.
-    pub(super) fn decode(&mut self, input: &mut BytesMut) -> Result<Piece, &'static str> {
+    pub(super) fn decode(&mut self, input: &mut BytesMut, ends: LineEnds) -> Result<Piece, &'static str> {
         match self {
             Decoder::Length(0) => Ok(Piece::End),
             _ if input.is_empty() => Ok(Piece::More),
@@ -30,7 +30,7 @@ impl Decoder {
                 Ok(Piece::Data(buffers::split(input, here)))
             }
             Decoder::Chunked(Chunked::Done) => Ok(Piece::End),
-            Decoder::Chunked(chunked) => chunked.decode(input),
+            Decoder::Chunked(chunked) => chunked.decode(input, ends),
             Decoder::UntilClose => Ok(Piece::Data(buffers::split(input, input.len()))),
         }
     }
@@ -59,7 +59,7 @@ impl Decoder {
                 let mut chunked = chunked.clone();
                 let mut ahead = BytesMut::from(ahead);
                 loop {
-                    match chunked.decode(&mut ahead) {
+                    match chunked.decode(&mut ahead, LineEnds::CrLf) {
                         Ok(Piece::Data(_)) => {}
                         Ok(Piece::Trailers(_) | Piece::End) => return true,
                         // The body's reader will report the error.

@@ -90,7 +90,11 @@ where
             sent => sent,
         });
         let sent = sent.await;
+        let reads_on = sending.reads_on;
         drop(sending);
+        if reads_on && matches!(sent, Sent::Whole { .. }) {
+            poll_fn(|cx| link.poll_body_read(cx)).await;
+        }
         Exchanged::Over(match sent {
             Sent::Upgraded => hand_over(link),
             Sent::Whole { keep_alive } => after(link, conditions, keep_alive, is_last_by_request).await,

@@ -64,11 +64,11 @@ impl Framing {
     }
 
     fn content_length(&mut self, value: &[u8]) -> bool {
-        let repeated = self.length.is_some();
-        match content_length::parse(value) {
-            Some(length) if self.length.is_none_or(|before| before == length) => self.length = Some(length),
+        match (content_length::parse(value), self.length) {
+            (Some(length), None) => self.length = Some(length),
+            (Some(length), Some(before)) if length == before => return false,
             _ => self.bad_length = true,
         }
-        !repeated
+        true
     }
 }

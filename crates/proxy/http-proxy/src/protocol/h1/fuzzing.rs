@@ -134,7 +134,7 @@ fn read(pieces: &[&[u8]], mut take: impl FnMut(&mut BytesMut) -> Result<Option<(
 
 fn drain(decoder: &mut Decoder, input: &mut BytesMut, read: &mut Read) -> Result<(), &'static str> {
     loop {
-        match decoder.decode(input)? {
+        match decoder.decode(input, super::chunk::LineEnds::CrLf)? {
             Piece::Data(data) => read.body.extend_from_slice(&data),
             Piece::Trailers(trailers) => read.trailers = trailers,
             Piece::End | Piece::More => return Ok(()),

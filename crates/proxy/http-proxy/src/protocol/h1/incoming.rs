@@ -1,10 +1,10 @@
 //! A request body, with access to 1xx responses and upgrades.
 
 use super::buffers;
-use super::chunk::Piece;
+use super::chunk::{LineEnds, Piece};
 use super::decode::Decoder;
 use super::error::BodyError;
-use super::link::Link;
+use super::link::{BodyUse, Link, Stage};
 use super::malformed::Malformed;
 use super::upgrade::OnUpgrade;
 use crate::message::fields::Fields;
@@ -17,6 +17,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 /// A request body, read from the socket as it is polled. The first poll sends `100 Continue` if the
 /// client expects it.
@@ -61,7 +62,7 @@ impl Incoming {
         const SHARED_BYTES_MIN: usize = 4 << 10;
         let length = usize::try_from(self.hint.exact()?).ok().filter(|length| *length <= bytes_max)?;
         let mut state = self.link.state();
-        if state.turn != self.turn || state.awaits_continue || state.inbox.bytes.len() < length {
+        if state.turn != self.turn || state.stage == Stage::AwaitsContinue || state.inbox.bytes.len() < length {
             return None;
         }
         state.decoder = Decoder::EMPTY;
@@ -81,17 +82,20 @@ impl Incoming {
         if state.turn != self.turn {
             return Poll::Ready(Err(BodyError::Over));
         }
-        if !state.body_polled {
+        if state.body == BodyUse::Unread {
             state.begin_body();
         }
         loop {
             let state = &mut *state;
-            match state.decoder.decode(&mut state.inbox.bytes) {
+            match state.decoder.decode(&mut state.inbox.bytes, LineEnds::CrLf) {
                 Ok(Piece::More) => {}
                 Ok(piece) => {
                     state.reader = None;
                     self.hint = state.decoder.hint();
                     self.ended = state.decoder.is_done();
+                    if self.ended {
+                        state.end_body();
+                    }
                     return Poll::Ready(Ok(piece));
                 }
                 Err(what) => {
@@ -159,7 +163,12 @@ impl Drop for Incoming {
         }
         // Unregister the reader. Its waker is dropped outside the lock.
         let mut state = self.link.state();
-        let reader = if state.turn == self.turn { state.reader.take() } else { None };
+        if state.turn != self.turn {
+            return;
+        }
+        let reader = state.reader.take();
+        state.body = BodyUse::Dropped;
+        state.end_body();
         drop(state);
         drop(reader);
     }
@@ -199,6 +208,14 @@ impl Interim {
         match &self.0 {
             Client::Http1(link, _) => link.state().inbox.hold(),
             Client::Http2(link, stream) => link.poll_unread(*stream, cx),
+        }
+    }
+
+    /// When a 1xx response last came for this client, even if it could not be sent.
+    pub(crate) fn last_forwarded(&self) -> Option<Instant> {
+        match &self.0 {
+            Client::Http1(link, _) => link.state().last_interim,
+            Client::Http2(link, stream) => link.last_interim(*stream),
         }
     }
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 pub const FIELDS_MAX: usize = 1024;
 /// Bytes of a response's head. (A request's: [`super::Settings::head_bytes_max`].)
 pub(crate) const ANSWER_HEAD_BYTES_MAX: usize = 1 << 20;
-/// Interim responses (1xx) before one final response.
-pub(crate) const INTERIM_MAX: usize = 64;
+/// Bytes that wait for a client, in either HTTP version, beyond which interim responses (1xx) are dropped.
+pub(crate) const INTERIM_BYTES_MAX: usize = 64 << 10;
 
 /// Bytes of a chunk size line, extensions included. Knative has the same limit.
 pub(crate) const CHUNK_LINE_BYTES_MAX: usize = 4096;

@@ -5,7 +5,7 @@
 
 use super::decode::Decoder;
 use super::inbox::Inbox;
-use super::limits::{DRAIN_BYTES_MAX, HELD_READ_BYTES, READ_AHEAD_BYTES_MAX};
+use super::limits::{DRAIN_BYTES_MAX, HELD_READ_BYTES, INTERIM_BYTES_MAX, READ_AHEAD_BYTES_MAX};
 use super::malformed::Malformed;
 use super::presence::{DisconnectHint, Seen};
 use super::request::Parsed;
@@ -24,6 +24,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use tokio::io::Interest;
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 pub(super) struct Link(Mutex<State>);
 
@@ -36,6 +37,38 @@ impl Drop for Open {
     }
 }
 
+/// How far the current request's response has come.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Stage {
+    /// The client speaks HTTP/1.0, or has sent no request yet.
+    WithoutInterim,
+    /// 1xx responses may be sent.
+    Open,
+    /// The same, and the client waits for `100 Continue`.
+    AwaitsContinue,
+    /// We have sent `100 Continue`, so the app's is redundant.
+    Continued,
+    /// The final response has begun. Before that, EOF within the request body means a disconnect; after it, the client
+    /// may only have stopped uploading.
+    Responding,
+    /// It has been written, and the driver waits until the request body has been read.
+    Responded,
+}
+
+impl Stage {
+    fn allows_interim(self) -> bool {
+        matches!(self, Stage::Open | Stage::AwaitsContinue | Stage::Continued)
+    }
+}
+
+/// What has become of the current request's body.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum BodyUse {
+    Unread,
+    Read,
+    Dropped,
+}
+
 pub(super) struct State {
     /// `None` once it was handed over.
     pub(super) socket: Option<Socket>,
@@ -45,17 +78,13 @@ pub(super) struct State {
     pub(super) turn: u64,
     /// Waits for more of the body.
     pub(super) reader: Option<Waker>,
-    pub(super) body_polled: bool,
+    pub(super) body: BodyUse,
     /// Interim responses that have not been written. Boxed: they are rare, and
     /// there are many connections.
     interim: Option<Box<Outbox>>,
-    interim_allowed: bool,
-    /// The response has started. Before that, EOF within the request body means a disconnect; after
-    /// it, the client may only have stopped uploading.
-    responding: bool,
-    pub(super) awaits_continue: bool,
-    /// We have sent `100 Continue`, so the app's is redundant.
-    continued: bool,
+    /// When the upstream last sent a 1xx response. One for an earlier request precedes the current one's timeouts.
+    pub(super) last_interim: Option<Instant>,
+    pub(super) stage: Stage,
     pub(super) malformed: Option<Malformed>,
     pub(super) broken: bool,
     /// At EOF, the buffered input completed the request.
@@ -73,12 +102,10 @@ impl Link {
             decoder: Decoder::EMPTY,
             turn: 0,
             reader: None,
-            body_polled: false,
+            body: BodyUse::Unread,
             interim: None,
-            interim_allowed: false,
-            responding: false,
-            awaits_continue: false,
-            continued: false,
+            last_interim: None,
+            stage: Stage::WithoutInterim,
             malformed: None,
             broken: false,
             whole: false,
@@ -110,7 +137,6 @@ impl Link {
         let mut state = self.0.lock();
         state.turn += 1;
         state.broken = true;
-        state.interim_allowed = false;
         let held = (state.socket.take(), state.reader.take(), state.driver.take(), state.upgrade.take());
         drop(state);
         let (socket, reader, ..) = held;
@@ -120,18 +146,34 @@ impl Link {
         }
     }
 
-    /// Queues an interim response. False if none can be sent any more.
+    /// Queues an interim response, or drops it for a client that takes none. False if none can be sent any more.
     pub(super) fn interim(&self, turn: u32, status: StatusCode, fields: &Fields) -> bool {
         let mut state = self.0.lock();
-        if state.turn as u32 != turn || !state.interim_allowed || state.broken {
+        if state.turn as u32 != turn {
             return false;
         }
-        if status == StatusCode::CONTINUE && state.continued {
+        state.last_interim = Some(Instant::now());
+        if !state.stage.allows_interim() || state.broken {
+            return false;
+        }
+        let is_continue = status == StatusCode::CONTINUE;
+        let is_awaited = is_continue && state.stage == Stage::AwaitsContinue;
+        let is_backed_up = state.interim.as_ref().is_some_and(|queued| queued.len() >= INTERIM_BYTES_MAX);
+        if (is_continue && state.stage == Stage::Continued) || (is_backed_up && !is_awaited) {
             return true;
         }
         state.queue_interim(status, fields);
         state.wake_driver();
         true
+    }
+
+    /// After the response: lets the request body be read on. Ready once it has been, or nobody wants it any more.
+    pub(super) fn poll_body_read(&self, cx: &mut Context<'_>) -> Poll<()> {
+        // The body's reader finds out itself that the client is gone, after all that the client has sent.
+        let _ = self.poll_watch(cx);
+        let mut state = self.0.lock();
+        state.stage = Stage::Responded;
+        if state.decoder.is_done() || state.body == BodyUse::Dropped { Poll::Ready(()) } else { Poll::Pending }
     }
 
     /// Called before the driver sleeps: flushes 1xx responses, reads ahead, and reports a possible
@@ -161,12 +203,13 @@ impl State {
         self.turn += 1;
         self.decoder = request.decoder.clone();
         self.reader = None;
-        self.body_polled = false;
-        self.interim_allowed = request.head.version == Version::HTTP_11;
-        self.awaits_continue = request.expects_continue;
+        self.body = BodyUse::Unread;
+        self.stage = match request.head.version {
+            _ if request.expects_continue => Stage::AwaitsContinue,
+            Version::HTTP_11 => Stage::Open,
+            _ => Stage::WithoutInterim,
+        };
         self.upgrade = None;
-        self.responding = false;
-        self.continued = false;
         self.whole = self.inbox.ended && self.decoder.would_end_with(&self.inbox.bytes);
         self.turn
     }
@@ -231,7 +274,7 @@ impl State {
     /// Probes a client after EOF with a 1xx response. A closed socket resets the connection; a
     /// half-closed client ignores it. An error means that the client is gone.
     pub(super) fn poll_probe_client(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
-        if !self.interim_allowed {
+        if !self.stage.allows_interim() || self.socket.is_none() {
             return Ok(());
         }
         if self.interim.is_none() {
@@ -280,24 +323,29 @@ impl State {
 
     /// The final response begins: no interim response may follow.
     pub(super) fn begin_response(&mut self) {
-        self.responding = true;
-        self.interim_allowed = false;
-        self.awaits_continue = false;
+        self.stage = Stage::Responding;
     }
 
     /// Sends `100 Continue`, once, if the client expects it.
     pub(super) fn begin_body(&mut self) {
-        self.body_polled = true;
-        if self.awaits_continue {
+        self.body = BodyUse::Read;
+        if self.stage == Stage::AwaitsContinue {
             self.queue_interim(StatusCode::CONTINUE, &Fields::default());
             self.wake_driver();
         }
     }
 
+    /// The body has been read to its end, or dropped.
+    #[inline]
+    pub(super) fn end_body(&self) {
+        if self.stage == Stage::Responded {
+            self.wake_driver();
+        }
+    }
+
     fn queue_interim(&mut self, status: StatusCode, fields: &Fields) {
-        if status == StatusCode::CONTINUE {
-            self.continued = self.awaits_continue;
-            self.awaits_continue = false;
+        if status == StatusCode::CONTINUE && self.stage == Stage::AwaitsContinue {
+            self.stage = Stage::Continued;
         }
         let out = self.interim.get_or_insert_default().small();
         out.extend_from_slice(
@@ -318,7 +366,8 @@ impl State {
 
     fn poll_watch(&mut self, woken: &mut Option<Waker>, cx: &mut Context<'_>) -> Poll<Seen> {
         loop {
-            if self.broken || (self.inbox.ended && !self.whole && !self.responding) {
+            let is_responding = || matches!(self.stage, Stage::Responding | Stage::Responded);
+            if self.broken || (self.inbox.ended && !self.whole && !is_responding()) {
                 return Poll::Ready(Seen::Gone);
             }
             if self.inbox.ended {
@@ -326,7 +375,7 @@ impl State {
             }
             // The body's reader is applying backpressure. Leave input in the socket, for larger
             // reads later.
-            let busy = self.reader.is_none() && self.body_polled && !self.decoder.is_done();
+            let busy = self.reader.is_none() && self.body == BodyUse::Read && !self.decoder.is_done();
             let is_unpaid = self.reader.is_none() && !busy && !self.inbox.may_read_ahead();
             let ahead =
                 if self.inbox.is_held() && self.reader.is_none() { HELD_READ_BYTES } else { READ_AHEAD_BYTES_MAX };

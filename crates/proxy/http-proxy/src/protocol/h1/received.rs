@@ -1,6 +1,6 @@
 //! A response body, which owns its upstream connection.
 
-use super::chunk::Piece;
+use super::chunk::{LineEnds, Piece};
 use super::client::Connection;
 use super::decode::Decoder;
 use super::error::BodyError;
@@ -64,6 +64,16 @@ where
         self.connection.take_if(|connection| connection.0.pump(cx).is_err());
     }
 
+    /// After the response's end: sends the rest of the request body. Ready at its end, or when the upstream closes.
+    pub(crate) fn poll_sent(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        self.send_request_body(cx);
+        let Some(Connection(wire)) = self.connection.as_mut().filter(|connection| connection.0.feed.is_some()) else {
+            return Poll::Ready(());
+        };
+        // No more input is due, so any ends the exchange.
+        wire.inbox.poll_fill(&mut wire.socket, cx).map(drop)
+    }
+
     /// Moves up to `bytes_max` of a body with a known length from the socket into a pipe. `None` if nothing has moved,
     /// and then a read finds the cause.
     pub(crate) fn splice(&mut self, bytes_max: u64) -> Option<Spliced> {
@@ -84,8 +94,9 @@ where
         let wire = &mut *connection.0;
         // Keep sending the request body, or a full-duplex exchange would deadlock.
         wire.pump(cx).map_err(BodyError::RequestBody)?;
+        let line_ends = if wire.is_strict { LineEnds::CrLf } else { LineEnds::Any };
         loop {
-            match self.decoder.decode(&mut wire.inbox.bytes).map_err(BodyError::Malformed)? {
+            match self.decoder.decode(&mut wire.inbox.bytes, line_ends).map_err(BodyError::Malformed)? {
                 Piece::More => {}
                 piece => return Poll::Ready(Ok(piece)),
             }

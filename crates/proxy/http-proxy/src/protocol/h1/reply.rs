@@ -9,6 +9,8 @@ use super::mend;
 use super::parse::{self, Kind, Raw};
 use super::response::is_bodiless;
 use super::syntax::{ParseError, StartLine};
+use crate::message::content_length;
+use crate::message::fields::Fields;
 use crate::message::name::Name;
 use crate::message::response::ResponseHead;
 use crate::protocol::cause::Cause;
@@ -81,7 +83,12 @@ pub(super) fn head(
                 Decoder::Chunked(Chunked::Size)
             }
             (Some(Coding::Other), _) if modern => return Err("unsupported Transfer-Encoding".into()),
-            _ if framing.bad_length => return Err("bad Content-Length".into()),
+            _ if framing.bad_length => {
+                let length = repeated_length(&fields).filter(|_| !is_strict).ok_or("bad Content-Length")?;
+                fields.set(Name::ContentLength, length.to_string().as_bytes());
+                keep_alive = false;
+                Decoder::Length(length)
+            }
             (_, Some(length)) => Decoder::Length(length),
             _ => Decoder::UntilClose,
         }
@@ -100,6 +107,15 @@ pub(super) fn head(
         head.set_reason(reason);
     }
     Ok(Some(Responded { head, decoder, keep_alive, upgrade }))
+}
+
+/// Reads a list such as `4, 4`, which a proxy makes of two equal headers.
+#[cold]
+fn repeated_length(fields: &Fields) -> Option<u64> {
+    let values = fields.get_all(Name::ContentLength).flat_map(|line| line.split(|byte| *byte == b','));
+    let mut lengths = values.map(|value| content_length::parse(value.trim_ascii()));
+    let first = lengths.next()??;
+    lengths.all(|length| length == Some(first)).then_some(first)
 }
 
 /// Takes a head that the parser has refused from `input`, or returns false until all of it is there.
@@ -202,6 +218,7 @@ mod tests {
             ("HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\n", Method::GET, "Length(5) true"),
             ("HTTP/1.1 200 OK\nContent-Length: 5\n\n", Method::GET, "Length(5) true"),
             ("HTTP/1.1 200 OK\r\nContent-Length: 5\r\nContent-Length: 5\r\n\r\n", Method::GET, "Length(5) true"),
+            ("HTTP/1.1 200 OK\r\nContent-Length: 5, 5\r\n\r\n", Method::GET, "Length(5) false"),
             ("HTTP/1.1 200 OK\r\nContent-Length: 5\r\nConnection: close\r\n\r\n", Method::GET, "Length(5) false"),
             ("HTTP/1.0 200 OK\r\nContent-Length: 5\r\n\r\n", Method::GET, "Length(5) false"),
             ("HTTP/1.0 200 OK\r\nContent-Length: 5\r\nConnection: keep-alive\r\n\r\n", Method::GET, "Length(5) true"),
@@ -235,6 +252,8 @@ mod tests {
             "HTTP/1.1 20 OK\r\n\r\n",
             "HTTP/1.1 2000 OK\r\n\r\n",
             "HTTP/1.1 200 OK\r\nContent-Length: 5\r\nContent-Length: 6\r\n\r\n",
+            "HTTP/1.1 200 OK\r\nContent-Length: 5, 6\r\n\r\n",
+            "HTTP/1.1 200 OK\r\nContent-Length: 5\r\nContent-Length: 6, 6\r\n\r\n",
             "HTTP/1.1 200 OK\r\nContent-Length: +5\r\n\r\n",
             "HTTP/1.1 200 OK\r\nTransfer-Encoding: gzip\r\n\r\n",
             "HTTP/1.1 200 OK\r\nTransfer-Encoding: gzip, chunked\r\n\r\n",

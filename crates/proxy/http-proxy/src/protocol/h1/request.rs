@@ -113,6 +113,7 @@ fn check(raw: Raw, length: usize) -> Result<Parsed, Malformed> {
 fn set_other_target(head: &mut RequestHead, target: Span) -> Result<(), Malformed> {
     let uri = Uri::try_from(head.at(target)).map_err(|_| Malformed::Request(""))?;
     match (uri.scheme(), uri.authority().map(Authority::as_str)) {
+        _ if head.at(target).contains(&b'#') => return Err(Malformed::Request("")),
         (None, None) if uri.path() == "*" && uri.query().is_none() => head.set_target("*"),
         (None, Some(authority)) if head.method == Method::CONNECT && host::is_valid(authority.as_bytes()) => {
             head.make_tunnel(target);

@@ -4,7 +4,7 @@ use super::buffers;
 use super::encode::Encoder;
 use super::feed::{Fed, Feed};
 use super::limits::BUFFER_BYTES;
-use super::link::Link;
+use super::link::{Link, Stage};
 use super::response::{self, Plan, RequestTraits};
 use super::server::Handler;
 use crate::message::response::Reply;
@@ -39,6 +39,8 @@ pub(super) struct Sending<B> {
     has_failed: bool,
     /// The request's body has not ended, and the response's may read it.
     is_reading: bool,
+    /// See [`crate::message::response::ResponseHead::reads_on`].
+    pub(super) reads_on: bool,
     /// The head's length, while the response is being withheld.
     withheld: Option<usize>,
     blocked: BlockedWrite,
@@ -55,10 +57,10 @@ impl<B: Body<Data = Bytes, Error: Display> + Unpin> Sending<B> {
         if is_reading {
             // Without our `100 Continue` the client may or may not send its body, so the start of the
             // next request is unknown.
-            traits.keep_alive &= !state.awaits_continue;
+            traits.keep_alive &= state.stage != Stage::AwaitsContinue;
             // A close must be announced here, or the client's next request is lost.
-            // A successful streamed response may still consume the upload.
-            let may_be_duplex = exact.is_none() && head.status().is_success();
+            // After a 2xx, the upstream may still consume the upload.
+            let may_be_duplex = (exact.is_none() && head.status().is_success()) || (head.reads_on && !head.is_last);
             traits.keep_alive &= may_be_duplex || !state.has_long_remainder();
         }
         state.begin_response();
@@ -68,7 +70,8 @@ impl<B: Body<Data = Bytes, Error: Display> + Unpin> Sending<B> {
         response::write(&traits, plan, &head, exact, idle_seconds, out.small());
         let withheld = head.is_withheld.then(|| out.len());
         let feed = Feed::new(body, plan.encoder, &mut out).ok();
-        Sending { feed, out, plan, has_failed: false, is_reading, withheld, blocked: BlockedWrite::default() }
+        let reads_on = is_reading && head.reads_on;
+        Sending { feed, out, plan, has_failed: false, is_reading, reads_on, withheld, blocked: BlockedWrite::default() }
     }
 
     #[inline]

@@ -1,6 +1,6 @@
 //! The shared handle to a connection, and the handles of its streams.
 
-use super::connection::{Connection, Key, Limits, Piece, Side};
+use super::connection::{Cancels, Connection, Key, Limits, Piece, Side};
 use super::message::{Opened, Responded};
 use super::reason::{Error, Reason, Unprocessed};
 use crate::message::fields::Fields;
@@ -11,6 +11,7 @@ use http::{HeaderMap, StatusCode};
 use parking_lot::{Mutex, MutexGuard};
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
+use tokio::time::Instant;
 
 #[derive(Clone)]
 pub(crate) struct Link(Arc<Mutex<Connection>>);
@@ -54,15 +55,15 @@ impl Link {
         self.0.lock().has_capacity()
     }
 
-    /// [`Link::has_capacity`] for a stream that is to be safe from the others. See [`Connection::covers_another_body`].
+    /// [`Link::has_capacity`] for a stream that is to be safe from the others.
     pub(crate) fn has_safe_capacity(&self) -> bool {
         let connection = self.0.lock();
-        connection.has_capacity() && connection.covers_another_body()
+        connection.has_capacity() && connection.bears_another_cancel() && connection.covers_another_body()
     }
 
-    /// See [`Connection::retire_after`].
-    pub(crate) fn retire_after(&self, cancels: u32) {
-        self.0.lock().retire_after(cancels);
+    /// See [`Connection::limit_cancels`].
+    pub(crate) fn limit_cancels(&self, limit: Cancels) {
+        self.0.lock().limit_cancels(limit);
     }
 
     /// Ready once the server's SETTINGS have arrived, or cannot any more.
@@ -83,6 +84,10 @@ impl Link {
     /// Sends a 1xx response. False once the final response has begun.
     pub(crate) fn send_interim(&self, id: u32, status: StatusCode, fields: &Fields) -> bool {
         self.with(|connection| connection.send_interim(id, status, fields))
+    }
+
+    pub(crate) fn last_interim(&self, id: u32) -> Option<Instant> {
+        self.0.lock().last_interim(id)
     }
 
     /// The memory of a stream's unread data. More input wakes the task.

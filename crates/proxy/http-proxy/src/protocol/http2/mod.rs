@@ -28,6 +28,7 @@ mod reason;
 mod server;
 mod streams;
 
+pub(crate) use connection::Cancels;
 pub(crate) use drive::Driver;
 pub(crate) use frame::{HEAD_BYTES as FRAME_HEAD_BYTES, begins_with_settings};
 pub(crate) use heads::for_server;

@@ -7,10 +7,13 @@ use crate::admission::memory::{self, Unread};
 use std::task::Context;
 
 /// Our window for a connection. It covers the windows of all streams, however far they grow, so stalled streams cannot
-/// use it up. Those windows and the memory budgets bound what is unread.
+/// use it up. Those windows and the memory limit bound what is unread.
 pub(super) const CONNECTION_WINDOW_BYTES: i64 = WINDOW_BYTES_MAX;
 /// Consumed bytes that trigger a WINDOW_UPDATE for the connection.
 const UNANNOUNCED_BYTES_MAX: u32 = WINDOW_BYTES / 4;
+/// How many streams must be able to stall with full windows, all at once, before one is reset for lack of memory.
+const UPLOADS_AT_ONCE: usize = 256;
+const RESPONSES_AT_ONCE: usize = 1024;
 
 /// The windows of the connection as a whole.
 pub(super) struct FlowControl {
@@ -47,10 +50,10 @@ impl FlowControl {
         more
     }
 
-    /// False if the process has no memory for the unread data.
+    /// False if the process has no memory for the unread data beyond `paid`.
     #[inline]
-    fn charge_unread(&mut self) -> bool {
-        let unread = CONNECTION_WINDOW_BYTES - self.window - i64::from(self.unannounced);
+    fn charge_unread(&mut self, paid: usize) -> bool {
+        let unread = CONNECTION_WINDOW_BYTES - self.window - i64::from(self.unannounced) - paid as i64;
         self.unread.resize(unread.max(0) as usize)
     }
 }
@@ -74,28 +77,28 @@ impl Connection {
         }
     }
 
-    /// Announces a stream's consumed bytes, and grows its window as far as memory allows.
+    /// Announces a stream's consumed bytes, as far as they fit the window that memory allows now.
     pub(super) fn open_window(&mut self, key: Key) {
-        let side = self.side;
-        let stream = self.stream(key);
-        let grown = match side {
-            Side::Server => stream.growth.grow_request(WINDOW_BYTES - UNREAD_WINDOW_BYTES),
-            Side::Client => stream.growth.grow_response(RESPONSE_WINDOW_BYTES - RESPONSE_WINDOW_BYTES_MIN),
+        let wanted = match self.side {
+            Side::Server => memory::window(WINDOW_BYTES, UNREAD_WINDOW_BYTES, UPLOADS_AT_ONCE),
+            Side::Client => memory::window(RESPONSE_WINDOW_BYTES, RESPONSE_WINDOW_BYTES_MIN, RESPONSES_AT_ONCE),
         };
+        let stream = self.stream(key);
         let id = stream.id;
-        let more = std::mem::take(&mut stream.unannounced) + grown;
-        stream.whole_window += grown;
+        let promised = stream.whole_window - std::mem::take(&mut stream.unannounced);
+        let more = wanted.saturating_sub(promised);
+        stream.whole_window = promised + more;
         stream.window += i64::from(more);
         if more > 0 {
             self.reply(|out| frame::write_window_update(out, id, more));
         }
     }
 
-    /// False if the process has no memory for the unread request data. Responses need no charge,
-    /// because their windows are paid for.
+    /// False if the process has no memory for the unread data. A request's own charge covers its response's least window.
     #[inline]
     pub(super) fn charge_unread(&mut self) -> bool {
-        self.side == Side::Client || self.flow.charge_unread()
+        let responses = if self.side == Side::Client { self.streams.slots.len() } else { 0 };
+        self.flow.charge_unread(responses * RESPONSE_WINDOW_BYTES_MIN as usize)
     }
 
     /// Resets the stream with the most unread data, and drops that. False if no stream has any.
@@ -103,7 +106,7 @@ impl Connection {
     pub(super) fn reset_fullest(&mut self) -> bool {
         let with_data = self.streams.slots.iter_mut().zip(0..).filter(|(stream, _)| stream.unread_bytes() > 0);
         let Some((stream, key)) = with_data.max_by_key(|(stream, _)| stream.unread_bytes()) else { return false };
-        tracing::debug!(stream = stream.id, "no memory left for unread request data");
+        tracing::debug!(stream = stream.id, "no memory left for unread data");
         self.wakes.extend(stream.reader.take());
         self.flow.unannounced += stream.discard();
         stream.got_end = false;

@@ -31,6 +31,7 @@ use go_away::GoAway;
 use receive::Input;
 pub(super) use receive::Piece;
 use settings::PeerSettings;
+pub(crate) use sharing::Cancels;
 use sharing::Sharing;
 use std::task::{Context, Waker};
 use stream::Stream;

@@ -11,9 +11,11 @@ use crate::message::fields::{Field, Fields};
 use crate::message::host;
 use crate::message::name::Name;
 use crate::message::request::RequestHead;
+use crate::protocol::h1::limits::INTERIM_BYTES_MAX;
 use bytes::Bytes;
 use http::{HeaderMap, Method, StatusCode};
 use std::task::{Context, Poll};
+use tokio::time::Instant;
 
 const STREAM_MAX: u32 = u32::MAX >> 1;
 
@@ -96,16 +98,23 @@ impl Connection {
         self.stream(key).interim.take().map_or_else(Vec::new, |queued| *queued)
     }
 
-    /// Sends a 1xx response. False once the final response has begun.
+    /// Sends a 1xx response, or drops it for a client that takes none. False once the final response has begun.
     pub(in crate::protocol::http2) fn send_interim(&mut self, id: u32, status: StatusCode, lines: &Fields) -> bool {
-        let allowed = self.streams.key(id).is_some_and(|key| !self.stream(key).responded);
-        if allowed {
+        let Some(key) = self.streams.key(id).filter(|key| !self.stream(*key).responded) else { return false };
+        let is_first = self.stream(key).last_interim.replace(Instant::now()).is_none();
+        // The client may wait for the first, and other streams' bodies may fill the outbox.
+        if is_first || self.outbox.len() < OUTBOX_BYTES_MAX + INTERIM_BYTES_MAX {
             self.write_block(id, false, |encoder, out| {
                 encode_status(encoder, out, status);
                 fields(encoder, out, lines);
             });
         }
-        allowed
+        true
+    }
+
+    pub(in crate::protocol::http2) fn last_interim(&mut self, id: u32) -> Option<Instant> {
+        let key = self.streams.key(id)?;
+        self.stream(key).last_interim
     }
 
     /// The stream's identifier on the wire.

@@ -5,32 +5,53 @@ use super::super::frame::{self, PAYLOAD_BYTES_MAX};
 use super::super::reason::Reason;
 use super::Connection;
 
+/// The resets of streams that a server bears on one connection, in its whole life.
+#[derive(Clone, Copy)]
+pub(crate) struct Cancels {
+    /// On a new connection. Every two streams that complete earn one more, as they do at Tomcat.
+    pub(crate) first: u32,
+    pub(crate) most: u32,
+}
+
 pub(super) struct Sharing {
     /// The open streams whose request bodies have not been sent completely.
     pub(super) senders: u32,
-    /// The streams that we may still reset before the connection takes no new ones.
-    cancels_left: u32,
+    limit: Cancels,
+    cancels: u32,
+    /// The streams that have closed, also by a cancel.
+    closed: u32,
 }
 
 impl Sharing {
     pub(super) fn new() -> Sharing {
-        Sharing { senders: 0, cancels_left: u32::MAX }
+        Sharing { senders: 0, limit: Cancels { first: u32::MAX, most: u32::MAX }, cancels: 0, closed: 0 }
     }
 
     pub(super) fn count_cancel(&mut self) {
-        self.cancels_left = self.cancels_left.saturating_sub(1);
+        self.cancels = self.cancels.saturating_add(1);
+    }
+
+    #[inline]
+    fn cancels_left(&self) -> u32 {
+        let earned = self.closed.saturating_sub(self.cancels) / 2;
+        self.limit.first.saturating_add(earned).min(self.limit.most).saturating_sub(self.cancels)
     }
 }
 
 impl Connection {
-    /// After this many resets of ours, the connection takes no new stream, and closes after its last one.
-    pub(in crate::protocol::http2) fn retire_after(&mut self, cancels: u32) {
-        self.sharing.cancels_left = cancels;
+    /// Once these are used up, the connection takes no new stream, and closes after its last one.
+    pub(in crate::protocol::http2) fn limit_cancels(&mut self, limit: Cancels) {
+        self.sharing.limit = limit;
     }
 
     /// Another stream can be opened at once.
     pub(in crate::protocol::http2) fn has_capacity(&self) -> bool {
-        self.is_usable() && self.sharing.cancels_left > 0 && self.fits_one_more()
+        self.is_usable() && self.sharing.cancels_left() > 0 && self.fits_one_more()
+    }
+
+    /// True if the server would bear the cancels of all open streams, and of another.
+    pub(in crate::protocol::http2) fn bears_another_cancel(&self) -> bool {
+        self.streams.open_count() < self.sharing.cancels_left() as usize
     }
 
     /// True if another stream's body could neither stall the bodies of the open streams nor be stalled by them.
@@ -61,8 +82,9 @@ impl Connection {
     #[inline]
     pub(super) fn note_closed(&mut self, was_sending: bool) {
         self.sharing.senders -= u32::from(was_sending);
+        self.sharing.closed = self.sharing.closed.saturating_add(1);
         // The GOAWAY waits for the last stream, because some servers fail their open streams at one.
-        if self.sharing.cancels_left == 0 {
+        if self.sharing.cancels > 0 && self.sharing.cancels_left() == 0 {
             self.close_if_idle();
         }
     }

@@ -3,11 +3,12 @@
 use super::super::buffers::{self, POOLED_BYTES};
 use super::super::message::Responded;
 use super::super::reason::Error;
-use crate::admission::memory::{HeadCharge, Window};
+use crate::admission::memory::HeadCharge;
 use bytes::Bytes;
 use http::HeaderMap;
 use std::collections::VecDeque;
 use std::task::Waker;
+use tokio::time::Instant;
 
 /// The first buffer size for joining small DATA frames.
 const FEW_BYTES: usize = 1024;
@@ -31,8 +32,8 @@ pub(super) struct Stream {
     pub(super) window: i64,
     /// The receive window's full size.
     pub(super) whole_window: u32,
-    /// Pays for the growth of `whole_window`.
-    pub(super) growth: Window,
+    /// When the app last sent a 1xx response for this request.
+    pub(super) last_interim: Option<Instant>,
     /// Bytes consumed since the last WINDOW_UPDATE.
     pub(super) unannounced: u32,
     /// The remainder of the declared content length.

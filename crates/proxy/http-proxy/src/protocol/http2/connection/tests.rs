@@ -4,7 +4,7 @@ use super::super::frame::{self, HEAD_BYTES, Head, PREFACE, flag, kind, setting};
 use super::super::hpack::{Decoder, Encoder};
 use super::super::reason::{Error, Reason};
 use super::super::{STREAM_ERRORS_MAX, WINDOW_BYTES, fuzzing};
-use super::{Connection, Key, Limits, OUTBOX_BYTES_MAX, OUTBOX_STOP_BYTES, Piece, Side, UNREAD_WINDOW_BYTES};
+use super::{Cancels, Connection, Key, Limits, OUTBOX_BYTES_MAX, OUTBOX_STOP_BYTES, Piece, Side, UNREAD_WINDOW_BYTES};
 use crate::message::fields::Fields;
 use crate::message::request::RequestHead;
 use bytes::Bytes;
@@ -773,7 +773,7 @@ fn an_open_stream_does_not_let_a_flood_of_cancels_go_on() {
 #[test]
 fn after_its_cancels_a_client_opens_no_stream_and_closes_after_its_last() {
     let mut peer = Peer::server();
-    peer.ours.retire_after(3);
+    peer.ours.limit_cancels(Cancels { first: 3, most: 3 });
     let watch = open(&mut peer, "GET", false);
     for _ in 0..3 {
         assert!(peer.ours.has_capacity());
@@ -784,6 +784,25 @@ fn after_its_cancels_a_client_opens_no_stream_and_closes_after_its_last() {
     peer.send_head(1, END, &[(":status", "200")]);
     assert_eq!(peer.summary(), goaway(Reason::NO_ERROR));
     assert!(peer.ours.poll_response(watch, &cx()).is_ready() && peer.ours.is_over());
+}
+
+#[test]
+fn a_client_shares_a_connection_as_far_as_its_server_would_bear_the_cancels_of_all() {
+    let mut peer = Peer::server();
+    peer.ours.limit_cancels(Cancels { first: 3, most: 5 });
+    let mut id = 1;
+    for expected in [3, 4, 5, 5] {
+        let mut keys = Vec::new();
+        while peer.ours.bears_another_cancel() {
+            keys.push(open(&mut peer, "GET", false));
+        }
+        assert_eq!(keys.len(), expected);
+        for key in keys {
+            peer.send_head(id, END, &[(":status", "200")]);
+            peer.ours.drop_handle(key, true);
+            id += 2;
+        }
+    }
 }
 
 #[test]
