@@ -62,12 +62,13 @@ async fn they_are_dropped_for_a_client_that_does_not_read() {
     client.send(work().as_bytes()).await.unwrap();
     until("the app has sent its 64 MiB", || responses.received() == 1).await;
     let mut bytes = 0;
-    while let head = client.head().await.unwrap()
-        && head.status() == Some(103)
-    {
-        bytes += head.len;
-    }
-    assert!(bytes < 32 << 20, "{bytes} bytes");
+    let last = loop {
+        match client.head().await.unwrap() {
+            hints if hints.status() == Some(103) => bytes += hints.len,
+            last => break last.status(),
+        }
+    };
+    assert!(last == Some(200) && bytes < 32 << 20, "{last:?} after {bytes} bytes");
 }
 
 #[tokio::test(start_paused = true)]
