@@ -56,7 +56,9 @@ async fn listen(port: u16, ledger: Option<Arc<Ledger>>) -> anyhow::Result<()> {
         let service = service_fn(move |request: Request<Incoming>| {
             let guard = in_flight.upgrade();
             let header = |name| request.headers().get(name).and_then(|value| value.to_str().ok());
-            let count = ledger.as_ref().map(|ledger| ledger.add().expect("the ledger is writable"));
+            // The controller asks a running app for its protocol with OPTIONS.
+            let ledger = ledger.as_ref().filter(|_| request.method() != "OPTIONS");
+            let count = ledger.map(|ledger| ledger.add().expect("the ledger is writable"));
             let description = json!({
                 "count": count,
                 "received": RECEIVED.fetch_add(1, Ordering::Relaxed),

@@ -33,7 +33,7 @@ fn it_fits_a_quota_and_is_left_out_where_it_cannot() {
         let response = scope.spawn(|| ns.exec("curl -si --max-time 100 huge"));
         assert_contains(&ns.until_reason("huge", "Active", "ReplicaFailure"), "exceeded quota");
         until("why", || ns.why("huge").contains("exceeded quota"));
-        assert_contains(&response.join().unwrap(), "no pod can be created");
+        assert_contains(&response.join().unwrap(), "X-Zeroscale-Reason: start_failed");
     });
     assert_contains(&ns.until_reason("greedy", "SidecarInjected", "FellBack"), "exceeded quota");
     ns.until_event("set", "FellBack", "exceeded quota");

@@ -50,13 +50,17 @@ fn a_store_of_three_members_sleeps_wakes_and_takes_a_burst_with_all_its_records_
             saved.push(record);
         }
         ns.until_pods("web", 0);
+        let wake = |time| sh(&format!("zeroscale wake web --kube -n {} --for {time}", ns.0));
         let burst = ns.exec(&format!("hey -n 2000 -c 100 -t 120 -m POST -d '{all}' http://web/v3/kv/range"));
         assert_contains(&burst, "[200]\t2000 responses");
+        // Requests to a pod's own port do not keep it awake.
+        wake("1h");
         for pod in ns.until_pods("web", 3) {
             let read = ns.curl(&format!("{}:8080/v3/kv/range -d '{all}'", text(&pod["status"]["podIP"])));
             let records = items(&read["kvs"]).iter().map(|it| json!({"key": it["key"], "value": it["value"]}));
             assert_eq!(Vec::from_iter(records), saved, "{}", name(&pod));
         }
+        wake("0s");
     }
     let events = ns.get("events?fieldSelector=involvedObject.name=web,reason=Scaled");
     let mut steps = items(&events["items"]).iter().map(|event| text(&event["message"]).split(' ').nth(2).unwrap());

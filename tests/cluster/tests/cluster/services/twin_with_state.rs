@@ -38,7 +38,7 @@ impl Twins<'_> {
         self.note("asleep");
         self.ours.until_pods("web", 0);
         match self.deletes_claims {
-            true => until("the autoscaler wants no pod", || self.ours.why("db").contains(": 0 pods")),
+            true => until("only its claims need it", || self.ours.why("db").contains("needed by its volume claims")),
             false => drop(self.ours.until_pods("db", 0)),
         }
     }
