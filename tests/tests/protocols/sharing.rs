@@ -49,13 +49,32 @@ async fn thousands_of_idle_streams_leave_a_download_its_window() {
     }
 }
 
-/// The cancels that servers bear on a connection, given the requests that they have served on it.
-const BORNE: [(&str, fn(usize) -> usize); 3] =
-    [("Tomcat", |served| 3 + served / 2), ("tonic", |_| 20), ("Netty", |_| 200)];
+#[derive(Clone, Copy, Debug)]
+enum Server {
+    Tomcat,
+    /// It is busy, and sees its streams only when it must acknowledge something.
+    Tonic,
+    Netty,
+}
+
+impl Server {
+    /// `unseen` are the cancels since its last acknowledgement.
+    fn bears(self, served: usize, cancels: usize, unseen: usize, open: usize) -> bool {
+        match self {
+            Server::Tomcat => cancels <= 3 + served / 2 && open <= 20,
+            Server::Tonic => unseen <= 20,
+            Server::Netty => cancels <= 200,
+        }
+    }
+
+    fn settings(self) -> &'static [u8] {
+        if matches!(self, Server::Tomcat) { &[0, 3, 0, 0, 0, 100] } else { &[] }
+    }
+}
 
 #[tokio::test]
 async fn cancels_never_end_a_connection_that_another_client_uses() {
-    for (seed, (server, borne)) in (0..6).zip(BORNE.into_iter().cycle()) {
+    for (seed, server) in (0..6).zip([Server::Tomcat, Server::Tonic, Server::Netty].into_iter().cycle()) {
         let mut rng = fastrand::Rng::with_seed(seed);
         let (open, ended) = (Counter::default(), Counter::default());
         let counters = (open.clone(), ended.clone());
@@ -64,9 +83,13 @@ async fn cancels_never_end_a_connection_that_another_client_uses() {
             let (open, ended) = counters.clone();
             async move {
                 socket.set_nodelay(true).unwrap();
-                let mut peer = Peer::server(socket, &[]).await;
+                let mut peer = Peer::server(socket, server.settings()).await;
                 let (mut hanging, mut served, mut cancels) = (Vec::new(), 0, 0);
+                let (mut acknowledged, mut seen) = (0, 0);
                 while let Some(next) = peer.next().await {
+                    if std::mem::replace(&mut acknowledged, peer.acknowledgements) < peer.acknowledgements {
+                        seen = cancels;
+                    }
                     match (next.kind, next.flags & 1 == 1) {
                         (kind::HEADERS, true) => hanging.push(open.enter()),
                         (kind::DATA, true) => {
@@ -79,7 +102,7 @@ async fn cancels_never_end_a_connection_that_another_client_uses() {
                         }
                         _ => {}
                     }
-                    if cancels > borne(served) {
+                    if !server.bears(served, cancels, cancels - seen, hanging.len()) {
                         return drop(ended.enter());
                     }
                 }
@@ -99,7 +122,7 @@ async fn cancels_never_end_a_connection_that_another_client_uses() {
             poll(TIMEOUT, async || open.in_flight(), |open| *open == count + 1).await.unwrap();
             drop(calls);
             until("they are cancelled", || open.in_flight() <= 1).await;
-            assert_eq!((open.in_flight(), ended.received()), (1, 0), "seed {seed}: {server}");
+            assert_eq!((open.in_flight(), ended.received()), (1, 0), "seed {seed}: {server:?}");
         }
     }
 }

@@ -146,16 +146,18 @@ impl Recorder {
 pub(crate) struct Peer {
     socket: TcpStream,
     unread: Vec<u8>,
+    /// The SETTINGS that it has acknowledged.
+    pub(crate) acknowledgements: usize,
 }
 
 impl Peer {
     pub(crate) async fn client(to: SocketAddr) -> Peer {
-        Peer { socket: frames::open(to, &[]).await.unwrap(), unread: Vec::new() }
+        Peer { socket: frames::open(to, &[]).await.unwrap(), unread: Vec::new(), acknowledgements: 0 }
     }
 
     /// A server that speaks only HTTP/2. It reads no frames from other clients.
     pub(crate) async fn server(socket: TcpStream, settings: &[u8]) -> Peer {
-        let mut peer = Peer { socket, unread: Vec::new() };
+        let mut peer = Peer { socket, unread: Vec::new(), acknowledgements: 0 };
         peer.write(&frame(kind::SETTINGS, 0, 0, settings)).await;
         let mut preface = [0; PREFACE.len()];
         if peer.socket.read_exact(&mut preface).await.is_err() || preface != PREFACE {
@@ -183,7 +185,10 @@ impl Peer {
         loop {
             let next = timeout(TIMEOUT, frames::next(&mut self.socket, &mut self.unread)).await.ok()??;
             match next.kind {
-                kind::SETTINGS if next.flags == 0 => self.write(&frame(kind::SETTINGS, ACK, 0, &[])).await,
+                kind::SETTINGS if next.flags == 0 => {
+                    self.acknowledgements += 1;
+                    self.write(&frame(kind::SETTINGS, ACK, 0, &[])).await;
+                }
                 kind::HEADERS | kind::DATA | kind::RST_STREAM => return Some(next),
                 _ => {}
             }

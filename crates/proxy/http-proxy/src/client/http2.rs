@@ -28,13 +28,12 @@ pub(super) struct Limits {
 }
 
 /// To a sidecar, or for one client alone. Netty ends a connection that has had over 200 cancels.
-pub(super) const SHARED: Limits =
-    Limits { streams: 100, cancels: Cancels { first: 200, most: 200 }, requests: u64::MAX };
-/// To an app. Tomcat runs 20 streams of a connection at a time, and bears only three cancels on a new one. The crate h2,
-/// and so tonic, ends a connection at 21 cancels that its server has not seen yet. Netty, Go and Node.js bear more.
-pub(super) const SHARED_AT_APP: Limits = Limits { cancels: Cancels { first: 3, most: 20 }, ..SHARED };
+pub(super) const SHARED: Limits = Limits { streams: 100, cancels: Cancels::up_to(200), requests: u64::MAX };
+/// To an app. Tomcat runs 20 streams at a time of the 100 that it announces, and bears only three cancels on a new
+/// connection. The crate h2, and so tonic, ends a connection at 21 cancels that its server has not seen yet.
+pub(super) const SHARED_AT_APP: Limits = Limits { cancels: Cancels { first: 3, most: 100, at_once: 20 }, ..SHARED };
 /// One request at a time, and none after a cancel, as in HTTP/1. Hypercorn drops a connection's 1,001st request.
-pub(super) const EXCLUSIVE: Limits = Limits { streams: 1, cancels: Cancels { first: 1, most: 1 }, requests: 500 };
+pub(super) const EXCLUSIVE: Limits = Limits { streams: 1, cancels: Cancels::up_to(1), requests: 500 };
 
 /// With this many connections to a server, streams share them although they may harm each other.
 const SAFE_CONNECTIONS_MAX: usize = 256;

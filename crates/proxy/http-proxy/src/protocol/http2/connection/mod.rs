@@ -294,8 +294,7 @@ impl Connection {
 
     fn say_reset(&mut self, id: u32, reason: Reason) {
         self.streams.note_given_up(id);
-        self.sharing.count_cancel();
-        self.reply(|out| frame::write_reset(out, id, reason));
+        self.cancel(id, reason);
     }
 
     /// Queues a control reply, counting it against the flood limit.

@@ -54,6 +54,7 @@ impl Connection {
             return Err(Reason::PROTOCOL_ERROR);
         }
         if head.has(flag::ACK) {
+            self.send_withheld_resets();
             return if payload.is_empty() { self.floods.count_idle_frame() } else { Err(Reason::FRAME_SIZE_ERROR) };
         }
         if !payload.len().is_multiple_of(6) {
@@ -74,7 +75,10 @@ impl Connection {
             setting::ENABLE_PUSH if value > 1 || (value == 1 && self.side == Side::Client) => {
                 return Err(Reason::PROTOCOL_ERROR);
             }
-            setting::MAX_CONCURRENT_STREAMS => self.peer.streams_max = value as usize,
+            setting::MAX_CONCURRENT_STREAMS => {
+                self.peer.streams_max = value as usize;
+                self.sharing.announced_streams = value;
+            }
             setting::MAX_HEADER_LIST_SIZE => self.peer.head_bytes_max = value as usize,
             setting::INITIAL_WINDOW_SIZE => return self.initial_window(i64::from(value)),
             setting::MAX_FRAME_SIZE => match value {

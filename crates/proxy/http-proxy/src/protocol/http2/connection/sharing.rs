@@ -1,7 +1,7 @@
 //! Whether an upstream connection may take another stream. Its streams belong to different clients, so none may use up
 //! what the server allows the connection as a whole.
 
-use super::super::frame::{self, PAYLOAD_BYTES_MAX};
+use super::super::frame::{self, PAYLOAD_BYTES_MAX, kind};
 use super::super::reason::Reason;
 use super::Connection;
 
@@ -11,30 +11,49 @@ pub(crate) struct Cancels {
     /// On a new connection. Every two streams that complete earn one more, as they do at Tomcat.
     pub(crate) first: u32,
     pub(crate) most: u32,
+    /// In one round trip. More than this many in all need a server that allows five times as many streams.
+    pub(crate) at_once: u32,
+}
+
+impl Cancels {
+    pub(crate) const fn up_to(most: u32) -> Cancels {
+        Cancels { first: most, most, at_once: most }
+    }
 }
 
 pub(super) struct Sharing {
     /// The open streams whose request bodies have not been sent completely.
     pub(super) senders: u32,
     limit: Cancels,
+    /// The server's limit of concurrent streams.
+    pub(super) announced_streams: u32,
     cancels: u32,
+    /// Those since the server last acknowledged SETTINGS.
+    unacknowledged: u32,
+    /// Resets that wait for such an acknowledgement.
+    withheld: Vec<(u32, Reason)>,
     /// The streams that have closed, also by a cancel.
     closed: u32,
 }
 
 impl Sharing {
     pub(super) fn new() -> Sharing {
-        Sharing { senders: 0, limit: Cancels { first: u32::MAX, most: u32::MAX }, cancels: 0, closed: 0 }
-    }
-
-    pub(super) fn count_cancel(&mut self) {
-        self.cancels = self.cancels.saturating_add(1);
+        Sharing {
+            senders: 0,
+            limit: Cancels::up_to(u32::MAX),
+            announced_streams: u32::MAX,
+            cancels: 0,
+            unacknowledged: 0,
+            withheld: Vec::new(),
+            closed: 0,
+        }
     }
 
     #[inline]
     fn cancels_left(&self) -> u32 {
         let earned = self.closed.saturating_sub(self.cancels) / 2;
-        self.limit.first.saturating_add(earned).min(self.limit.most).saturating_sub(self.cancels)
+        let most = (self.announced_streams / 5).max(self.limit.at_once).min(self.limit.most);
+        self.limit.first.saturating_add(earned).min(most).saturating_sub(self.cancels)
     }
 }
 
@@ -42,6 +61,33 @@ impl Connection {
     /// Once these are used up, the connection takes no new stream, and closes after its last one.
     pub(in crate::protocol::http2) fn limit_cancels(&mut self, limit: Cancels) {
         self.sharing.limit = limit;
+    }
+
+    /// Resets a stream, now or a round trip later.
+    pub(super) fn cancel(&mut self, id: u32, reason: Reason) {
+        self.sharing.cancels = self.sharing.cancels.saturating_add(1);
+        self.pace_reset(id, reason);
+    }
+
+    fn pace_reset(&mut self, id: u32, reason: Reason) {
+        let sharing = &mut self.sharing;
+        if sharing.unacknowledged < sharing.limit.at_once {
+            sharing.unacknowledged += 1;
+            return self.reply(|out| frame::write_reset(out, id, reason));
+        }
+        // Empty SETTINGS stand in for a PING, because gRPC servers end a connection after a few of those.
+        if sharing.withheld.is_empty() {
+            frame::write(self.outbox.small(), kind::SETTINGS, 0, 0, &[]);
+        }
+        sharing.withheld.push((id, reason));
+    }
+
+    /// The peer has acknowledged SETTINGS, and so has seen the resets before them.
+    pub(super) fn send_withheld_resets(&mut self) {
+        self.sharing.unacknowledged = 0;
+        for (id, reason) in std::mem::take(&mut self.sharing.withheld) {
+            self.pace_reset(id, reason);
+        }
     }
 
     /// Another stream can be opened at once.

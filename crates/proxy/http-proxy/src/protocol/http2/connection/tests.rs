@@ -773,7 +773,7 @@ fn an_open_stream_does_not_let_a_flood_of_cancels_go_on() {
 #[test]
 fn after_its_cancels_a_client_opens_no_stream_and_closes_after_its_last() {
     let mut peer = Peer::server();
-    peer.ours.limit_cancels(Cancels { first: 3, most: 3 });
+    peer.ours.limit_cancels(Cancels::up_to(3));
     let watch = open(&mut peer, "GET", false);
     for _ in 0..3 {
         assert!(peer.ours.has_capacity());
@@ -789,7 +789,7 @@ fn after_its_cancels_a_client_opens_no_stream_and_closes_after_its_last() {
 #[test]
 fn a_client_shares_a_connection_as_far_as_its_server_would_bear_the_cancels_of_all() {
     let mut peer = Peer::server();
-    peer.ours.limit_cancels(Cancels { first: 3, most: 5 });
+    peer.ours.limit_cancels(Cancels { first: 3, ..Cancels::up_to(5) });
     let mut id = 1;
     for expected in [3, 4, 5, 5] {
         let mut keys = Vec::new();
