@@ -1902,7 +1902,7 @@ spec:
             - {name: "ZEROSCALE_TOKEN_FILE", value: "/var/run/secrets/zeroscale.dev/token"}
             - {name: "ZEROSCALE_TRUSTED_PROXIES", value: "10.0.0.0/8,172.16.0.0/12,192.168.0.0/16,100.64.0.0/10,fc00::/7"}
             - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
-            - {name: HOST_IPS, valueFrom: {fieldRef: {fieldPath: status.hostIPs}}}
+            - {name: HOST_IP, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}
           ports:
             - {name: announce, containerPort: 8082}
             - {name: metrics, containerPort: 9090}

@@ -1,7 +1,7 @@
 //! The fields of a pod that we read. The whole of Kubernetes' type would bring a decoder for every kind of volume.
 
 use k8s_openapi::api::core::v1::{
-    self as core, ContainerPort, ContainerResizePolicy, ContainerStatus, EnvFromSource, EnvVar, Lifecycle,
+    self as core, ContainerPort, ContainerResizePolicy, ContainerStatus, EnvFromSource, EnvVar, HostIP, Lifecycle,
     PodCondition, PodIP, PodReadinessGate, Probe, ResourceRequirements, Toleration,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
@@ -60,6 +60,8 @@ impl Container {
 pub struct PodStatus {
     pub conditions: Option<Vec<PodCondition>>,
     pub container_statuses: Option<Vec<ContainerStatus>>,
+    #[serde(rename = "hostIPs")]
+    pub host_ips: Option<Vec<HostIP>>,
     pub init_container_statuses: Option<Vec<ContainerStatus>>,
     pub phase: Option<String>,
     #[serde(rename = "podIPs")]

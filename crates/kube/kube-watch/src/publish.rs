@@ -156,7 +156,7 @@ impl Publisher {
         let old = self.snapshot.revisions.get(&name).map(Arc::as_ref).filter(is_same_object);
         let mut view = inputs.view(old, clock::now());
         if let Reader::Activator(_, node) = &self.reader {
-            view.network.barred = node.barred(scaled, &pods).map(Arc::new);
+            view.network.barred = node.barred(&self.cluster, scaled, &pods).map(Arc::new);
         }
         if old != Some(&view) {
             Arc::make_mut(&mut self.snapshot).revisions.insert(name, Arc::new(view));

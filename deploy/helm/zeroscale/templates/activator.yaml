@@ -37,7 +37,7 @@
           env:
             {{- include "zeroscale.env" (list .Values.activator.env $env) | nindent 12 }}
             - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
-            - {name: HOST_IPS, valueFrom: {fieldRef: {fieldPath: status.hostIPs}}}
+            - {name: HOST_IP, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}
           ports:
             - {name: announce, containerPort: 8082}
             - {name: metrics, containerPort: 9090}

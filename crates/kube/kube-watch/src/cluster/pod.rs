@@ -30,6 +30,8 @@ pub struct PodInfo {
     pub service_account: String,
     pub node: Option<String>,
     pub ips: Vec<IpAddr>,
+    /// Its node's address in the second IP family.
+    pub(crate) second_host_ip: Option<IpAddr>,
     pub named_ports: Vec<(String, i32)>,
     pub sidecar: Option<Box<SidecarInfo>>,
     /// Why the webhook gave it no sidecar.
@@ -122,6 +124,7 @@ impl Entry for PodInfo {
             doze,
             workload: workload(&meta),
             ips: status.pod_ips.iter().flatten().filter_map(|address| address.ip.parse().ok()).collect(),
+            second_host_ip: status.host_ips.iter().flatten().nth(1).and_then(|address| address.ip.parse().ok()),
             named_ports: ports.filter_map(|port| Some((port.name.clone()?, port.container_port))).collect(),
             not_injected: if sidecar.is_none() { annotation(names::INJECTED_ANNOTATION) } else { None },
             mesh,
