@@ -28,8 +28,6 @@ fn deploy(ns: &Namespace, name: &str, script: &str, protocol: &str, path: &str) 
 #[ignore = "slow: runs with --slow, or by name"]
 fn nginx_and_etcd_serve_over_tls_through_a_rollout() {
     enable();
-    helm_upgrade("--set ingress.enabled=true --set ingress.httpsRedirect=true");
-    until_settled();
     let ns = Namespace::new("backend-tls");
     ns.apply(&certificate("tls", "backend"));
     deploy(&ns, "nginx", &format!("echo '{NGINX}' >/tmp/conf && exec nginx -e stderr -c /tmp/conf"), "HTTPS", "/");
@@ -56,6 +54,4 @@ fn nginx_and_etcd_serve_over_tls_through_a_rollout() {
         is_over
     });
     println!("figure: TLS backends through a rollout: {} POSTs and {rounds} gRPC calls, none lost", rounds * 100);
-    helm_upgrade("--set ingress.enabled=true --set ingress.httpsRedirect=false");
-    until_settled();
 }
