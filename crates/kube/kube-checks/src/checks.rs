@@ -3,7 +3,7 @@
 use crate::inputs::{Inputs, Network};
 use crate::objects::ServiceInfo;
 use crate::selection::Selection;
-use crate::{one_copy, risks, sleep};
+use crate::{Warning, one_copy, risks, sleep};
 use kube_api::resource::Invalid;
 use kube_api::resource::condition::Reason;
 use kube_api::resource::spec::TargetRef;
@@ -11,9 +11,6 @@ use kube_api::resource::status::{Binding, Status};
 use kube_api::vendors;
 use kube_api::vendors::row::Setting;
 use kube_watch::cluster::scaled::Scaled;
-
-/// A reason and a message.
-pub type Warning = (Reason, String);
 
 /// Refuses a Service whose selector another controller keeps writing.
 pub(crate) fn foreign_manager(service: &ServiceInfo) -> Option<Invalid> {

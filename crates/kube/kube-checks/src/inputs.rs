@@ -2,7 +2,7 @@
 //!
 //! It is read from the caches once and never changes. What a pass learns later is an argument of the plans that need it.
 
-use crate::checks::Warning;
+use crate::Warning;
 use crate::network::Access;
 use crate::objects::{EndpointsInfo, Manager, ServiceInfo, SliceInfo};
 use crate::other_ports::OtherWays;

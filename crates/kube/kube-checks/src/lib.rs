@@ -38,3 +38,8 @@ pub mod sleep;
 pub mod stranded;
 pub mod subresource;
 mod watches;
+
+use kube_api::resource::condition::Reason;
+
+/// A reason and a message.
+pub type Warning = (Reason, String);

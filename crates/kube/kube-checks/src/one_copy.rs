@@ -2,7 +2,7 @@
 //!
 //! A ReplicaSet does not count a pod that is stopping, and the strategy `Recreate` waits for it only in a rollout.
 
-use crate::checks::Warning;
+use crate::Warning;
 use crate::inputs::{Cause, Inputs};
 use kube_api::resource::Invalid;
 use kube_api::resource::condition::Reason;

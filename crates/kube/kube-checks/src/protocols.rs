@@ -1,6 +1,6 @@
 //! Refuses a port that seems not to speak clear-text HTTP, and warns of one that may not.
 
-use crate::checks::Warning;
+use crate::Warning;
 use crate::context::Context;
 use crate::objects::ServiceInfo;
 use crate::risks::CLEAR_HTTP;

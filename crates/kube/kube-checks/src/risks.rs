@@ -3,7 +3,7 @@
 //! Each risk refuses a Service until its owner acknowledges it. One that is adopted already gets a warning instead,
 //! because it may have no pod to fall back on.
 
-use crate::checks::Warning;
+use crate::Warning;
 use crate::context::Context;
 use crate::network::Access;
 use crate::objects::ServiceInfo;

@@ -1,6 +1,6 @@
 //! What a sleep would harm. Each harm keeps the service awake until its owner acknowledges it. No I/O.
 
-use crate::checks::Warning;
+use crate::Warning;
 use crate::inputs::Inputs;
 use crate::other_ports::OtherWays;
 use kube_api::resource::condition::Reason;

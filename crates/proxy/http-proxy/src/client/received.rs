@@ -3,13 +3,8 @@
 use super::http1::Home;
 use super::http2::Stream;
 use crate::body::{Body, BodyError};
-use crate::message::headers;
-use crate::message::response::Reply;
 use crate::protocol::{h1, http2};
-use crate::server::refusal::Refusal;
-use crate::server::tunnel::check_upgrade;
 use bytes::Bytes;
-use http::StatusCode;
 use http_body::{Body as HttpBody, Frame, SizeHint};
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -105,24 +100,6 @@ impl Received {
             Source::Http1 { body, .. } => body.take_upgraded(),
             Source::Http2 { .. } => None,
         }
-    }
-}
-
-impl Reply<Received> {
-    /// Checks an upstream's response, and removes what is not for the client. `offered` returns the protocols to which
-    /// the client has asked to upgrade. A sidecar's own headers, such as its reason code, stay unless `is_from_app`.
-    ///
-    /// # Errors
-    /// The refusal to send in its place.
-    #[inline]
-    pub fn accept<'o>(&mut self, offered: impl FnOnce() -> Option<&'o [u8]>, is_from_app: bool) -> Result<(), Refusal> {
-        let is_switching = self.head.status() == StatusCode::SWITCHING_PROTOCOLS;
-        if is_switching {
-            check_upgrade(offered(), &self.head)?;
-        }
-        self.head.reads_on = self.body.is_sending() && self.head.status().is_success();
-        headers::to_client(&mut self.head, is_from_app, is_switching);
-        Ok(())
     }
 }
 

@@ -12,4 +12,5 @@ pub mod refusal;
 pub mod serve;
 pub mod side;
 pub mod tunnel;
+mod upstream_head;
 pub mod worker;

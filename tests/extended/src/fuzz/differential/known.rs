@@ -63,6 +63,16 @@ pub(super) const STRICTER: &[Stricter] = &[
         of: |them, _| !them.target.starts_with('/'),
     },
     Stricter {
+        what: "a fragment: without it, the target names another resource",
+        answer: "400 400 Bad Request",
+        of: |them, input| {
+            let start = format!("{} ", them.method);
+            let has_fragment =
+                |line: &[u8]| line.windows(start.len()).any(|it| it == start.as_bytes()) && line.contains(&b'#');
+            input.split(|byte| *byte == b'\n').any(has_fragment)
+        },
+    },
+    Stricter {
         what: "control characters in a chunk's extension: a line end to somebody else",
         answer: "502 invalid byte in chunk extension",
         of: |them, _| is_chunked(them),
