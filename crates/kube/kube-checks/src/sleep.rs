@@ -43,27 +43,27 @@ struct Harm {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Keeps {
     /// A workload that is at zero has nothing to lose, and stays there.
-    LastPod,
+    Last,
     /// The same, but any step down does harm.
-    EveryPod,
+    Every,
     /// A pod is started if there is none.
-    OnePod,
+    One,
 }
 
 /// The least replicas that do no harm, unless a pause asks for fewer. `current` is the workload's replicas.
 pub fn least_replicas(inputs: &Inputs<'_>, current: i64) -> i64 {
     let awake = i64::from(inputs.scaled.settings.revision.scale.activation_scale);
     let least = |harm: &Harm| match harm.keeps {
-        Keeps::LastPod => awake.min(current),
-        Keeps::EveryPod => current,
-        Keeps::OnePod => awake,
+        Keeps::Last => awake.min(current),
+        Keeps::Every => current,
+        Keeps::One => awake,
     };
     harms(inputs).iter().map(least).max().unwrap_or(0)
 }
 
 /// For `status.awakeFor`.
 pub fn awake_for(inputs: &Inputs<'_>, current: i64) -> Option<&'static str> {
-    let mut in_force = harms(inputs).into_iter().filter(|harm| current > 0 || harm.keeps == Keeps::OnePod);
+    let mut in_force = harms(inputs).into_iter().filter(|harm| current > 0 || harm.keeps == Keeps::One);
     let has_own_minimum = inputs.scaled.spec.scaling.min_scale > 0 || inputs.scaled.pause.is_some();
     in_force.next().filter(|_| !has_own_minimum && !inputs.scaled.status.stopped).map(|harm| harm.kind.subject)
 }
@@ -89,14 +89,14 @@ pub(crate) fn warnings(inputs: &Inputs<'_>) -> Vec<Warning> {
     let spec = &inputs.scaled.spec;
     let warning = |Harm { kind, keeps, problem, remedy }| {
         let effect = match keeps {
-            Keeps::EveryPod if spec.is_scaled_by_keda() => "so it stays awake, but KEDA may still remove pods",
-            Keeps::EveryPod => "so it is never scaled down",
-            Keeps::LastPod | Keeps::OnePod => "so it stays awake",
+            Keeps::Every if spec.is_scaled_by_keda() => "so it stays awake, but KEDA may still remove pods",
+            Keeps::Every => "so it is never scaled down",
+            Keeps::Last | Keeps::One => "so it stays awake",
         };
         let line = spec.acknowledging(kind.entry);
         (kind.reason, format!("{} {problem}, {effect}; {remedy}, or else set {line}", spec.scale_target_ref))
     };
-    let matters = |harm: &Harm| spec.scaling.min_scale == 0 || harm.keeps == Keeps::EveryPod;
+    let matters = |harm: &Harm| spec.scaling.min_scale == 0 || harm.keeps == Keeps::Every;
     harms(inputs).into_iter().filter(matters).map(warning).collect()
 }
 
@@ -113,7 +113,7 @@ fn harms(inputs: &Inputs<'_>) -> Vec<Harm> {
 fn deleted_claims(workload: &WorkloadInfo) -> Option<Harm> {
     workload.storage.deletes_claims.then(|| Harm {
         kind: DELETES_CLAIMS,
-        keeps: Keeps::EveryPod,
+        keeps: Keeps::Every,
         problem: "deletes the volume claims of each pod that is scaled away".to_owned(),
         remedy: "set persistentVolumeClaimRetentionPolicy.whenScaled to Retain".into(),
     })
@@ -122,12 +122,12 @@ fn deleted_claims(workload: &WorkloadInfo) -> Option<Harm> {
 /// At zero, Kubernetes counts a rollout as complete and forgets the old template.
 fn held_rollout(workload: &WorkloadInfo) -> Option<Harm> {
     let (state, remedy, otherwise) = match workload.held_by? {
-        RolloutHold::Paused => ("a paused rollout", "resume it", Some(Keeps::LastPod)),
+        RolloutHold::Paused => ("a paused rollout", "resume it", Some(Keeps::Last)),
         // The next template would be complete as soon as it is applied.
-        RolloutHold::Partition => ("a partition", "set the partition to 0", Some(Keeps::OnePod)),
+        RolloutHold::Partition => ("a partition", "set the partition to 0", Some(Keeps::One)),
         RolloutHold::OnDelete => ("pods that wait for OnDelete", "delete them", None),
     };
-    let keeps = if workload.has_outdated_pods && workload.zero.is_none() { Keeps::EveryPod } else { otherwise? };
+    let keeps = if workload.has_outdated_pods && workload.zero.is_none() { Keeps::Every } else { otherwise? };
     let problem = format!("has {state}, and a sleep would give all pods the newest template");
     Some(Harm { kind: HELD_ROLLOUT, keeps, problem, remedy: remedy.into() })
 }
@@ -135,7 +135,7 @@ fn held_rollout(workload: &WorkloadInfo) -> Option<Harm> {
 fn ordered_members(inputs: &Inputs<'_>, workload: &WorkloadInfo) -> Option<Harm> {
     (inputs.is_stateful() && workload.starts_in_order && inputs.fewest_pods() > 1).then(|| Harm {
         kind: ORDERED_MEMBERS,
-        keeps: Keeps::LastPod,
+        keeps: Keeps::Last,
         problem: "starts each member once the one before is ready, and would never wake if that takes a quorum".into(),
         remedy: "create it anew with podManagementPolicy: Parallel".into(),
     })
@@ -144,13 +144,13 @@ fn ordered_members(inputs: &Inputs<'_>, workload: &WorkloadInfo) -> Option<Harm>
 fn of_storage(workload: &WorkloadInfo) -> impl Iterator<Item = Harm> {
     let ephemeral = workload.storage.ephemeral_volume.iter().map(|volume| Harm {
         kind: EPHEMERAL_DATA,
-        keeps: Keeps::LastPod,
+        keeps: Keeps::Last,
         problem: format!("would lose the data in its volume {volume} with its pod"),
         remedy: "make that a persistent volume".into(),
     });
     let on_node = workload.storage.host_volume.iter().map(|volume| Harm {
         kind: HOST_PATH,
-        keeps: Keeps::LastPod,
+        keeps: Keeps::Last,
         problem: format!("could wake on another node than that of its hostPath volume {volume}"),
         remedy: "give it a nodeSelector for kubernetes.io/hostname".into(),
     });
@@ -160,7 +160,7 @@ fn of_storage(workload: &WorkloadInfo) -> impl Iterator<Item = Harm> {
 fn backup(workload: &WorkloadInfo) -> Option<Harm> {
     workload.storage.backup_annotation.map(|key| Harm {
         kind: POD_BACKUP,
-        keeps: Keeps::OnePod,
+        keeps: Keeps::One,
         problem: format!("has the annotation {key}, for a backup that skips a workload without pods"),
         remedy: "back it up by volume snapshots".into(),
     })
@@ -170,7 +170,7 @@ fn other_ways(OtherWays { list, has_other_service, line }: &OtherWays) -> Harm {
     let reason = if *has_other_service { Reason::OtherService } else { Reason::OtherPort };
     Harm {
         kind: Kind { reason, ..OTHER_PORTS },
-        keeps: Keeps::OnePod,
+        keeps: Keeps::One,
         problem: format!("is also reached at {list}, where requests wake nothing"),
         remedy: match line {
             Some(line) => format!("set {line} if all those speak clear-text HTTP").into(),
