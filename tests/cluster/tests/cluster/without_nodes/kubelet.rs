@@ -178,6 +178,7 @@ impl Pod {
                 Some("metadata.namespace") => self.namespace().to_owned(),
                 Some("status.podIP" | "status.podIPs") => self.ip(),
                 Some("status.hostIP") => NODE_IP.to_owned(),
+                Some("spec.nodeName") => self.object["spec"]["nodeName"].as_str().unwrap_or_default().to_owned(),
                 Some(other) => panic!("the field {other} is unknown"),
                 None => {
                     let given = variable["value"].as_str().unwrap_or_default().to_owned();

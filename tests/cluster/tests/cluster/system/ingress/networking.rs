@@ -21,7 +21,8 @@ fn bad_ingresses_report_themselves_and_harm_no_traffic() {
     let ns = Namespace::new("ingress");
     ns.deploy_plain();
     ns.apply(&certificate("good", "first"));
-    ns.create("ingresses", &ingress("a-web", Some(HOST), "web", tls("good"))).unwrap();
+    let in_clear_too = json!({"metadata": {"annotations": {"zeroscale.dev/guards": "{httpsRedirect: false}"}}});
+    ns.create("ingresses", &merged(ingress("a-web", Some(HOST), "web", tls("good")), in_clear_too)).unwrap();
     ns.until_status(&format!("https://{HOST}/"), 200);
     let address =
         |name: &str| ns.get(&format!("ingresses/{name}"))["status"]["loadBalancer"]["ingress"][0]["ip"].clone();
