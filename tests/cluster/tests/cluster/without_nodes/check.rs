@@ -75,7 +75,7 @@ fn a_file_gets_the_same_findings_as_its_objects_do_once_they_are_applied() {
     for (app, other, expected) in [
         (App::new("plain"), &own, None),
         (App::new("empty").service(json!({"type": "NodePort", "clusterIP": ""})), &own, None),
-        (App::new("ports").service(two_ports).scaled(json!({"service": {"port": 80}})), &own, Some("nothing (81)")),
+        (App::new("ports").service(two_ports).scaled(json!({"service": {"port": 80}})), &own, Some("at port 81 of")),
         (App::new("closed"), &deny, Some("PolicyBlocksActivators")),
     ] {
         let findings = |manifests: &str| {
