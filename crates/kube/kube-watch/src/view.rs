@@ -191,6 +191,7 @@ impl Inputs<'_> {
         let address = ip.zip(port).map(SocketAddr::from);
         let (state, address) = match address {
             _ if pod.terminating => (PodState::Terminating, address.unwrap_or(NO_ADDRESS)),
+            Some(address) if self.probes && self.scaled.stops_undrained(pod) => (PodState::Terminating, address),
             // The node may be cut off from the API server alone.
             Some(address) if pod.node_is_down && self.probes => (PodState::Starting, address),
             _ if pod.node_is_down => (PodState::Terminating, address.unwrap_or(NO_ADDRESS)),

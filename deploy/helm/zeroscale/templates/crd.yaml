@@ -1219,6 +1219,12 @@ spec:
                   ready beside its sidecar.
                 nullable: true
                 type: string
+              sleepAnnounced:
+                description: >-
+                  When a step to zero was announced for pods without a sidecar. Activators hold
+                  new requests for those pods.
+                nullable: true
+                type: string
               state:
                 description: "The conditions in a word: Awake, Dozing, Asleep, Starting, Paused, Failing, Pending or Refused."
                 type: string

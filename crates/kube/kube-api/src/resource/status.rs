@@ -85,6 +85,9 @@ pub struct Status {
     /// Set while the workload has replicas that Zeroscale means to keep. A zero is then somebody else's.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub keeps_replicas: bool,
+    /// When a step to zero was announced for pods without a sidecar. Activators hold new requests for those pods.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sleep_announced: Option<String>,
     /// Set while the workload stays at a zero that somebody else has set.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub stopped: bool,

@@ -54,6 +54,7 @@ mod template;
 #[cfg(test)]
 mod tests;
 mod unbound;
+mod undrained;
 pub mod uninstall;
 mod unknown_needs;
 mod wanted;

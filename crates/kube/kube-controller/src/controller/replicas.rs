@@ -3,7 +3,7 @@
 use super::events::{EventReason, publish};
 use super::plan::{PROXY_DELAY, Plan, SLOW_POLL, Write};
 use super::wanted::{self, Wanted};
-use super::{adopted_pods, outside, overruled, record};
+use super::{adopted_pods, outside, overruled, record, undrained};
 use kube::runtime::events::EventType;
 use kube_checks::inputs::Inputs;
 use kube_checks::one_copy;
@@ -72,7 +72,7 @@ pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, replicas: Option<i64>, 
 
     let is_routed = scaled.route().is_some();
     if is_routed && wanted == 0 {
-        let grace_left = grace_left(inputs, latest);
+        let grace_left = grace_left(inputs, latest).max(undrained::notice_left(inputs, latest));
         if !grace_left.is_zero() {
             return plan.ends_in(Scaling::AwaitsGrace(grace_left));
         }

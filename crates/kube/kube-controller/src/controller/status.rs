@@ -3,7 +3,7 @@
 use super::conditions::{self, Observed, State};
 use super::stop::{self, Stop};
 use super::wanted::{self, Wanted};
-use super::{adopted_pods, fallback, saved_selector, template};
+use super::{adopted_pods, fallback, saved_selector, template, undrained};
 use kube_api::inject::resources;
 use kube_api::resource::condition::{Condition, ConditionType};
 use kube_api::resource::status::{Decision, DozeStatus, RequestPath, Status};
@@ -69,6 +69,7 @@ fn with_workload(observed: Observed<'_>, status: Status) -> Status {
         members: replicas.map_or(status.members, |current| members::count(inputs, latest, current)),
         shared_claim: one_copy::limiting_claim(inputs).map(str::to_owned),
         keeps_replicas: keeps_replicas(observed),
+        sleep_announced: undrained::next(inputs, latest, replicas),
         stopped: replicas.is_some_and(|current| stop::of(inputs, latest, current) == Some(Stop::Certain)),
         awake_for: sleep::awake_for(inputs, awake_replicas).map(str::to_owned),
         doze: inputs.pods.all.iter().find_map(|pod| pod.dozing()).map(doze),

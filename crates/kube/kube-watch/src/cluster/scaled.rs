@@ -263,6 +263,17 @@ impl Scaled {
         self.settings.revision.bounds.max_scale == 1 && !self.spec.is_scaled_by_keda()
     }
 
+    pub fn sleep_announced(&self) -> Option<Timestamp> {
+        self.status.sleep_announced.as_ref()?.parse().ok()
+    }
+
+    /// Whether the pod is about to be stopped without a drain, and so must get no further request.
+    pub(crate) fn stops_undrained(&self, pod: &PodInfo) -> bool {
+        // A handover leaves the announcement in place, while it starts further pods.
+        let is_announced = self.sleep_announced().is_some_and(|announced| pod.created <= Some(announced));
+        is_announced && pod.sidecar.is_none() && !self.deleting
+    }
+
     /// Whether requests are refused because no pod will be started.
     pub fn is_paused_at_zero(&self, pods: &[Arc<PodInfo>]) -> bool {
         match self.pause {

@@ -145,3 +145,21 @@ fn a_pod_that_may_doze_is_counted_while_its_replacement_is_due() {
     assert_eq!(states(false, false, &[&ready, &[]]), [], "scaled to zero");
     assert_eq!(states(true, true, &[&ready, &[]]), [], "an activator");
 }
+
+#[test]
+fn an_activator_sends_nothing_to_a_pod_that_a_step_to_zero_will_stop_without_a_drain() {
+    use PodState::{Ready, Terminating};
+    let created = |second: u8| json!({"metadata": {"creationTimestamp": format!("2030-01-01T00:00:0{second}Z")}});
+    let bare = json!({"spec": {"containers": [{"name": "app"}]}});
+    let mut scaled = scaled();
+    scaled.status.sleep_announced = Some("2030-01-01T00:00:05Z".to_owned());
+    for (case, changes, probes, state) in [
+        ("without a sidecar", [bare.clone(), created(5)], true, Terminating),
+        ("for the autoscaler", [bare.clone(), created(5)], false, Ready),
+        ("started since", [bare, created(6)], true, Ready),
+        ("with a sidecar", [json!({}), created(5)], true, Ready),
+    ] {
+        let pods = [pod(&[&changes[..], &[status("10.0.0.1", "True")]].concat())];
+        assert_eq!(inputs(&scaled, &pods, probes).view(None, Moment::default()).pods[0].state, state, "{case}");
+    }
+}

@@ -52,6 +52,17 @@ fn a_running_app_stays_one_pod_sleeps_unaided_and_gets_more_by_the_printed_line(
 }
 
 #[test]
+fn requests_during_the_first_step_to_zero_wait_for_the_next_pod() {
+    let ns = Namespace::new("first-sleep");
+    let app = ns.start_plain(unasked());
+    // The pod then runs for seconds after the step, and has no sidecar to drain it.
+    let _slow_api = HangingWebhook::of_workloads(&ns, 5);
+    ns.apply(&app.scaled.to_string());
+    until("the step to zero", || replicas(&ns) == 0);
+    assert_none_lost("the first sleep", &parse(&ns.exec("fixture burst http://web/15000 5")));
+}
+
+#[test]
 fn a_zero_that_a_command_or_a_manifest_sets_holds_and_one_over_a_sleep_is_denied() {
     let ns = Namespace::new("stop");
     let app = unasked().workload(json!({"replicas": 1})).scaled(json!({"scaling": {"minScale": 1}}));

@@ -22,15 +22,6 @@ enum Event {
     ScaledServiceIsReplaced,
 }
 
-/// Each write of a workload in the namespace takes 3 s.
-fn slow_writes(ns: &Namespace) -> HangingWebhook {
-    let rules = json!([{
-        "apiGroups": ["apps"], "apiVersions": ["*"], "operations": ["UPDATE"],
-        "resources": ["deployments", "deployments/scale", "replicasets"],
-    }]);
-    HangingWebhook::new(&[&ns.0], rules, 3)
-}
-
 struct Twins<'a> {
     ours: &'a Namespace,
     plain: &'a Namespace,
@@ -111,7 +102,7 @@ fn run(seed: u64) {
         let steps = scope.spawn(move || {
             twins.burst();
             for event in events {
-                let webhook = random.bool().then(|| slow_writes(ours));
+                let webhook = random.bool().then(|| HangingWebhook::of_workloads(ours, 3));
                 println!("seed {seed}: {event:?}, with slow writes: {}", webhook.is_some());
                 twins.step(event);
             }

@@ -27,6 +27,15 @@ impl HangingWebhook {
         request("POST", WEBHOOKS, &json!({"metadata": {"name": name}, "webhooks": [webhook]}).to_string()).unwrap();
         HangingWebhook { name, _listener: listener }
     }
+
+    /// Delays each write of a Deployment or a ReplicaSet in the namespace.
+    pub(crate) fn of_workloads(ns: &Namespace, seconds: u32) -> HangingWebhook {
+        let rules = json!([{
+            "apiGroups": ["apps"], "apiVersions": ["*"], "operations": ["UPDATE"],
+            "resources": ["deployments", "deployments/scale", "replicasets"],
+        }]);
+        HangingWebhook::new(&[&ns.0], rules, seconds)
+    }
 }
 
 impl Drop for HangingWebhook {

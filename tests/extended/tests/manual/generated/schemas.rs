@@ -7,7 +7,7 @@ use serde_json::Value;
 const HEADINGS: [&str; 3] = ["Field", "Default", "Meaning"];
 
 /// The fields of the status that only Zeroscale reads.
-const RECORDS: [&str; 15] = [
+const RECORDS: [&str; 16] = [
     "additionalRoutes",
     "clientAffinity",
     "keepsReplicas",
@@ -19,6 +19,7 @@ const RECORDS: [&str; 15] = [
     "sidecarBlocked",
     "sidecarFallback",
     "sidecarProven",
+    "sleepAnnounced",
     "template",
     "templateLabels",
     "uid",

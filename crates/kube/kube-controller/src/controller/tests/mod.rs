@@ -631,6 +631,27 @@ fn the_last_pod_goes_only_after_the_activators_have_been_in_the_path_for_the_gra
 }
 
 #[test]
+fn a_step_to_zero_is_announced_until_the_pods_without_a_sidecar_stop_or_a_request_calls_it_off() {
+    let bare = json!({"metadata": {"annotations": null}, "spec": {"containers": [{"name": "app"}]}});
+    let is_announced = |model: &Model| model.object["status"]["sleepAnnounced"].is_string();
+    let running = Model::at(1, Activator).with(|model| model.pod_changes = vec![bare]).run(1);
+    assert!(!is_announced(&running));
+
+    let announced = running.order(0, Activator).run(1);
+    assert!(is_announced(&announced));
+    check([("without a sidecar", announced.clone(), "3: replicas 0")]);
+    let called_off = announced.clone().order(1, Activator).run(1);
+    assert!(!is_announced(&called_off));
+    assert_eq!(called_off.timeline(), "");
+
+    let stopping = announced.run(4).order(1, Activator).with(|model| model.pods = [1; 2]);
+    assert_eq!(stopping.replicas, 0);
+    assert!(is_announced(&stopping.clone().run(1)));
+    assert!(!is_announced(&stopping.run(5)));
+    assert!(!is_announced(&Model::at(1, Activator).order(0, Activator).run(1)), "with a sidecar");
+}
+
+#[test]
 fn a_failure_to_route_restarts_the_grace_period_but_does_not_delay_a_wake_up() {
     let denied = |model: Model| {
         model.with(|model| {
