@@ -8,8 +8,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
-const LOAD_INTERVAL: Duration = Duration::from_millis(5);
-/// Half an hour, in case the test that started the load has died.
+/// Half an hour at 200 a second, in case the test that started the load has died.
 const LOAD_REQUESTS_MAX: usize = 360_000;
 
 const KEPT_CLIENTS: usize = 20;
@@ -49,10 +48,10 @@ pub(crate) async fn impatient(url: Uri, rate: u32, seconds: u32) -> Value {
 
 /// Open loop. A quarter of the requests use a new connection and so follow the
 /// EndpointSlices; the others keep theirs and so meet every drain.
-pub(crate) async fn load(url: Uri) -> Value {
+pub(crate) async fn load(url: Uri, rate: u32) -> Value {
     let fresh = Pool::new(url.clone(), 0);
     let pooled = Pool::new(url, 100);
-    let (mut requests, mut ticks) = (JoinSet::new(), tokio::time::interval(LOAD_INTERVAL));
+    let (mut requests, mut ticks) = (JoinSet::new(), tokio::time::interval(Duration::from_secs(1) / rate));
     for index in (0..LOAD_REQUESTS_MAX).take_while(|_| std::fs::remove_file("/tmp/stop").is_err()) {
         ticks.tick().await;
         requests.spawn(post(if index % 4 == 0 { &fresh } else { &pooled }.clone()));

@@ -7,7 +7,7 @@
 //! | `once URL` | one timed request |
 //! | `burst URL N` | N requests at once |
 //! | `impatient URL RATE SECONDS` | RATE requests a second, each given up after 2 s |
-//! | `load URL` | 200 POSTs a second until `/tmp/stop` exists |
+//! | `load URL RATE` | RATE POSTs a second until `/tmp/stop` exists |
 //! | `kept URL` | in each HTTP version, 20 POSTs a second from clients that keep their connections, until `/tmp/stop` exists |
 //! | `websocket URL N SECONDS` | N connections that expect an echo |
 
@@ -28,7 +28,7 @@ async fn main() -> anyhow::Result<()> {
         ["once", url] => client::once(url.parse()?).await?,
         ["burst", url, count] => client::burst(url.parse()?, count.parse()?).await,
         ["impatient", url, rate, seconds] => client::impatient(url.parse()?, rate.parse()?, seconds.parse()?).await,
-        ["load", url] => client::load(url.parse()?).await,
+        ["load", url, rate] => client::load(url.parse()?, rate.parse()?).await,
         ["kept", url] => client::kept(url.parse()?).await,
         ["websocket", url, count, seconds] => client::websockets(url, count.parse()?, seconds.parse()?),
         _ => anyhow::bail!("unknown command: {arguments:?}"),

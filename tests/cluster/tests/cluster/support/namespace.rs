@@ -263,7 +263,7 @@ impl Namespace {
 
     /// Like [`Namespace::under_load_at`], but `event` begins before any request has been served.
     pub(crate) fn during_load(&self, host: &str, event: impl FnOnce()) -> Value {
-        self.during(&format!("load http://{host}/10"), event)
+        self.during(&format!("load http://{host}/10 200"), event)
     }
 
     /// Runs that command of the fixture during `event`, and returns its report.

@@ -26,7 +26,9 @@ pub(crate) fn until_settled() {
 pub(crate) fn until_quiet() {
     let terminating = "/api/v1/namespaces?labelSelector=zeroscale.dev/test&fieldSelector=status.phase=Terminating";
     for namespace in items(&parse(&request("GET", terminating, "").unwrap())["items"]) {
-        until("earlier tests' objects to go", || {
+        until(&format!("the objects of {} to go", name(namespace)), || {
+            // Some apps ignore SIGTERM.
+            let _ = request("DELETE", &path(name(namespace), "pods?gracePeriodSeconds=0"), "");
             ["pods", "scaledservices"].iter().all(|kind| list(name(namespace), kind, "").is_empty())
         });
     }

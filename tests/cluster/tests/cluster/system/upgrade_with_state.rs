@@ -3,9 +3,13 @@
 use super::upgrade::install_release;
 use crate::support::*;
 
-/// 200 requests a second need three such pods.
+/// Three loads at the usual rate would overload two cores.
+const LOAD: &str = "load http://web/10 50";
+
+/// That load needs three such pods. A busy host's bursts may add more, and only an upgrade could remove one.
 fn by_rate(app: App) -> App {
-    app.scaled(json!({"containerConcurrency": null, "scaling": {"maxScale": null, "metric": "rps", "target": 120}}))
+    let scaling = json!({"maxScale": null, "metric": "rps", "target": 25, "window": "30s", "scaleDownDelay": "20m"});
+    app.scaled(json!({"containerConcurrency": null, "scaling": scaling}))
 }
 
 fn pod_uids(ns: &Namespace) -> Vec<Value> {
@@ -19,7 +23,7 @@ fn recorded(ns: &Namespace) -> u64 {
 }
 
 fn wants_more_pods(ns: &Namespace) {
-    ns.patch("scaledservices/web", json!({"spec": {"scaling": {"target": 40}}}));
+    ns.patch("scaledservices/web", json!({"spec": {"scaling": {"target": 2}}}));
 }
 
 /// One pod, whose ledger is in scratch space.
@@ -34,7 +38,7 @@ fn one_pod() -> Namespace {
 /// A StatefulSet of one member, whose status is as release 0.6 leaves it. Load still adds members.
 fn store_of_0_6() -> Namespace {
     let ns = Namespace::new("earlier");
-    ns.add_volumes(4);
+    ns.add_volumes(10);
     let claims = App::database(&ns, 1).workload["spec"]["volumeClaimTemplates"].take();
     let spec = json!({"podManagementPolicy": "Parallel", "volumeClaimTemplates": claims, "template": {"spec": {"volumes": null}}});
     ns.deploy(&by_rate(App::new("web").with_ledger(0).stateful().workload(spec)));
@@ -58,31 +62,37 @@ fn an_upgrade_from_release_removes_no_pod_and_then_adds_none_that_was_not_asked_
 
     let loaded = [&single, &scaled_out, &earlier];
     let (mut of_scaled_out, mut of_earlier) = (Value::Null, Value::Null);
+    let mut members = 0;
     let upgrade = || {
-        [&scaled_out, &earlier].iter().for_each(|ns| drop(ns.until_pods("web", 3)));
-        let pods = loaded.map(pod_uids);
+        until("three pods", || [&scaled_out, &earlier].iter().all(|ns| ns.pods("web").len() >= 3));
+        let before = loaded.map(pod_uids);
         helm_upgrade("");
         for ns in loaded.into_iter().chain([&asleep]) {
             until("the migration", || ns.status("web")["defaults"] == 3);
             assert_eq!(ns.get("scaledservices/web")["spec"]["scaling"]["maxScale"], 10, "the spec is edited");
         }
+        members = earlier.status("web")["members"].as_u64().unwrap() as usize;
         loaded.into_iter().for_each(wants_more_pods);
-        until("further pods", || scaled_out.pods("web").len() > 3);
+        until("further pods", || scaled_out.pods("web").len() == 10);
         until("the limits", || [&single, &earlier].iter().all(|ns| ns.why("web").contains("max")));
-        assert_eq!([&single, &earlier].map(pod_uids), [pods[0].clone(), pods[2].clone()]);
-        assert!(pods[1].iter().all(|pod| pod_uids(&scaled_out).contains(pod)));
+        let after = loaded.map(pod_uids);
+        assert_eq!([after[0].len(), after[2].len()], [1, members]);
+        for (before, after) in before.iter().zip(after) {
+            assert!(before.iter().all(|pod| after.contains(pod)), "of {before:?}, {after:?} are left");
+        }
     };
-    let of_single = single.during_load("web", || {
-        of_scaled_out = scaled_out.during_load("web", || of_earlier = earlier.during_load("web", upgrade));
+    let of_single = single.during(LOAD, || {
+        of_scaled_out = scaled_out.during(LOAD, || of_earlier = earlier.during(LOAD, upgrade));
     });
     assert_none_lost("upgrade, one pod", &of_single);
     assert_none_lost("upgrade, scaled out", &of_scaled_out);
     assert_none_lost("upgrade, a store of 0.6", &of_earlier);
     assert_eq!(recorded(&single), of_single["ok"]);
 
+    earlier.patch("scaledservices/web", json!({"spec": {"scaling": {"window": "6s", "scaleDownDelay": "0s"}}}));
     earlier.until_pods("web", 0);
     earlier.curl("web");
-    earlier.until_pods("web", 3);
+    earlier.until_pods("web", members);
     assert_eq!(recorded(&earlier) - 1, of_earlier["ok"]);
     assert_eq!(asleep.curl(r#"web/v3/kv/range -d '{"key": "k000"}'"#)["kvs"][0]["value"], record["value"]);
     asleep.until_pods("web", 3);
