@@ -50,7 +50,8 @@ const UNREAD_WINDOW_BYTES: u32 = 65_535;
 /// A response's window in our SETTINGS. It grows with the request's head, as memory allows.
 const RESPONSE_WINDOW_BYTES_MIN: u32 = 4 << 10;
 
-/// A response's full window. It bounds what we buffer for a stalled client.
+/// A response's first full window. It grows to [`WINDOW_BYTES`] only while its reader keeps up, because a window is what
+/// we buffer for a stalled client.
 const RESPONSE_WINDOW_BYTES: u32 = 96 << 10;
 
 /// The connection closes when the peer's stream errors outnumber its completed streams by this

@@ -79,11 +79,16 @@ impl Connection {
 
     /// Announces a stream's consumed bytes, as far as they fit the window that memory allows now.
     pub(super) fn open_window(&mut self, key: Key) {
-        let wanted = match self.side {
-            Side::Server => memory::window(WINDOW_BYTES, UNREAD_WINDOW_BYTES, UPLOADS_AT_ONCE),
-            Side::Client => memory::window(RESPONSE_WINDOW_BYTES, RESPONSE_WINDOW_BYTES_MIN, RESPONSES_AT_ONCE),
-        };
+        let side = self.side;
         let stream = self.stream(key);
+        let wanted = match side {
+            Side::Server => memory::window(WINDOW_BYTES, UNREAD_WINDOW_BYTES, UPLOADS_AT_ONCE),
+            Side::Client => {
+                let growth = if std::mem::take(&mut stream.has_kept_up) { 2 } else { 1 };
+                let usual = (growth * stream.whole_window).clamp(RESPONSE_WINDOW_BYTES, WINDOW_BYTES);
+                memory::window(usual, RESPONSE_WINDOW_BYTES_MIN, RESPONSES_AT_ONCE)
+            }
+        };
         let id = stream.id;
         let promised = stream.whole_window - std::mem::take(&mut stream.unannounced);
         let more = wanted.saturating_sub(promised);

@@ -371,6 +371,7 @@ impl Connection {
             // Not the last: a body that failed must not look ended.
             return Poll::Ready((Some(Err(error)), false));
         }
+        stream.has_kept_up = true;
         Connection::wait(&mut stream.reader, cx);
         Poll::Pending
     }

@@ -32,6 +32,8 @@ pub(super) struct Stream {
     pub(super) window: i64,
     /// The receive window's full size.
     pub(super) whole_window: u32,
+    /// The reader has had to wait for data since the last WINDOW_UPDATE.
+    pub(super) has_kept_up: bool,
     /// When the app last sent a 1xx response for this request.
     pub(super) last_interim: Option<Instant>,
     /// Bytes consumed since the last WINDOW_UPDATE.

@@ -3,7 +3,7 @@
 use super::super::frame::{self, HEAD_BYTES, Head, PREFACE, flag, kind, setting};
 use super::super::hpack::{Decoder, Encoder};
 use super::super::reason::{Error, Reason};
-use super::super::{STREAM_ERRORS_MAX, WINDOW_BYTES, fuzzing};
+use super::super::{RESPONSE_WINDOW_BYTES, RESPONSE_WINDOW_BYTES_MIN, STREAM_ERRORS_MAX, WINDOW_BYTES, fuzzing};
 use super::{Cancels, Connection, Key, Limits, OUTBOX_BYTES_MAX, OUTBOX_STOP_BYTES, Piece, Side, UNREAD_WINDOW_BYTES};
 use crate::message::fields::Fields;
 use crate::message::request::RequestHead;
@@ -728,6 +728,28 @@ fn the_connections_window_covers_its_streams_windows_after_they_have_grown() {
         while (step < 100 || number == 0) && peer.ours.poll_piece(keys[number], &cx()).is_ready() {}
     }
     assert!(windows[&1] > 0 && windows[&3] == 0, "{windows:?}");
+}
+
+#[test]
+fn a_responses_window_grows_only_while_its_reader_keeps_up() {
+    for (keeps_up, expected) in [(true, WINDOW_BYTES), (false, RESPONSE_WINDOW_BYTES)] {
+        let mut peer = Peer::server();
+        let key = open(&mut peer, "GET", false);
+        peer.send_head(1, flag::END_HEADERS, &[(":status", "200")]);
+        let mut windows = HashMap::from([(0, 0), (1, i64::from(RESPONSE_WINDOW_BYTES_MIN))]);
+        let mut largest = 0;
+        for _ in 0..200 {
+            take_updates(&mut peer, &mut windows);
+            while windows[&1] > 0 {
+                let bytes = windows[&1].min(16_384);
+                *windows.get_mut(&1).unwrap() -= bytes;
+                peer.send(kind::DATA, 0, 1, &vec![0; bytes as usize]);
+            }
+            while peer.ours.poll_piece(key, &cx()).is_ready() && keeps_up {}
+            largest = largest.max(peer.ours.stream(key).whole_window);
+        }
+        assert_eq!(largest, expected);
+    }
 }
 
 /// Calls that were opened and cancelled while we did not read.
