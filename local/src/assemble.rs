@@ -11,7 +11,6 @@ use activator::config::{AuthServers, Config, FirstRequestListener, Routes};
 use activator::{Activator, IngressSettings};
 use anyhow::Context;
 use autoscaler::Autoscaler;
-use http_proxy::message::secret::Secret;
 use http_proxy::server::worker::Workers;
 use metrics_exporter_prometheus::PrometheusHandle;
 use model::compat::Compat;
@@ -113,6 +112,7 @@ pub(crate) fn start(
     let control = Shutdown::new();
     tokio::spawn(metrics::upkeep(recorder.clone(), control.clone()));
     let workers = Workers::spawn(settings.workers, &control, &fds).context("cannot start the worker threads")?;
+    workers.join_pools();
     let (sink, source) = stats::link();
     let (holding, held) = watch::channel(Arc::new(Holding::default()));
 
@@ -124,8 +124,6 @@ pub(crate) fn start(
     config.fds = fds.clone();
     config.lease_ports = settings.compat == Compat::Better;
     config.rest_after_exit = settings.compat == Compat::Better;
-    let secret = Secret::random().context("the system has no random numbers")?;
-    config.sidecar_secret = Some(secret.clone());
     let activities = Activities::default();
     config.activity = Some(Arc::new(activities.clone()));
     let logs = Arc::<Mutex<Logs>>::default();
@@ -140,7 +138,6 @@ pub(crate) fn start(
         stats: sink.clone(),
         settings: settings.clone(),
         activities: activities.clone(),
-        secret,
         stopping: stopping.clone(),
     };
     let sidecar_task = critical::spawn("sidecar", sidecars.run(requests)).abort_handle();

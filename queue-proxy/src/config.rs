@@ -83,9 +83,8 @@ pub struct Config {
     pub(crate) knative_namespace: Option<String>,
     /// The timeouts for clients that stall.
     pub client_timeouts: ClientTimeouts,
-    /// Whether the sidecar runs inside another program, its owner. Requests then come through an activator in the same
-    /// process, which is not added to `X-Forwarded-For`.
-    pub embedded: bool,
+    /// Whether the sidecar runs inside another program, its owner.
+    pub(crate) embedded: bool,
     /// Whether a person has started the sidecar, and not a controller.
     pub standalone: bool,
     /// The longest wait for the app while no data moves in either direction (`ZEROSCALE_PROGRESS_TIMEOUT`).
@@ -116,9 +115,8 @@ pub struct Config {
     pub(crate) app_sources: Vec<IpAddr>,
     /// The secret that a caller of the drain hook must send (`ZEROSCALE_DRAIN_SECRET`).
     pub(crate) drain_secret: Option<Secret>,
-    /// The secret that a trusted peer must send with internal headers (`ZEROSCALE_PEER_SECRET`). An embedded sidecar
-    /// refuses every request without it.
-    pub peer_secret: Option<Secret>,
+    /// The secret that a trusted peer must send with internal headers (`ZEROSCALE_PEER_SECRET`).
+    pub(crate) peer_secret: Option<Secret>,
 }
 
 impl Config {

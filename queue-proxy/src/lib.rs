@@ -6,7 +6,7 @@
 //! Besides running in a Knative pod, a sidecar can be:
 //!
 //! - *injected*: Zeroscale has added it to the pod of an ordinary Kubernetes workload.
-//! - *embedded*: it runs inside another program, its *owner*, such as `zeroscale`.
+//! - *embedded*: it runs inside another program, its *owner*, such as `zeroscale`, whose activator calls it.
 //! - *standalone*: a person has started the program `queue-proxy`.
 
 pub mod activity;
@@ -34,7 +34,9 @@ use crate::proxy::ProxyService;
 pub use config::Config;
 pub use readiness::{Check, Readiness};
 
+use http_proxy::message::headers::NamePeer;
 use http_proxy::net::tls::Acceptor;
+use http_proxy::server::callee::Callee;
 use http_proxy::server::serve::Port;
 use http_proxy::server::serve::port::{DrainRules, LINGER};
 use http_proxy::server::worker::{Worker, Workers};
@@ -98,7 +100,7 @@ pub struct Links {
 ///
 /// When `shutdown` drains, the sidecar keeps serving until no request has arrived for the quiet period, and returns
 /// after its last request has ended. When `shutdown` stops, it returns at once.
-pub async fn run(mut config: Config, mut sockets: Sockets, links: Links, shutdown: Shutdown) {
+pub async fn run(mut config: Config, sockets: Sockets, links: Links, shutdown: Shutdown) {
     if config.is_injected() {
         config.drain.hook_watch = INJECTED_HOOK_WATCH;
         config.drain.longest = Some(config.drain.quiet.max(INJECTED_QUIET_MAX));
@@ -107,30 +109,73 @@ pub async fn run(mut config: Config, mut sockets: Sockets, links: Links, shutdow
             config.drain_deadline.get_or_insert(DEFAULT_REQUEST_TIMEOUT);
         }
     }
-    if config.stream_grace.is_some() || config.drains_sessions || config.last_resort.is_some() {
-        // Only this record tells streams from other requests.
-        config.activity.get_or_insert_default();
-    }
-    let sidecar = Arc::new(Sidecar::new(config, links.observer));
+    let Sockets { serving, serving_tls, admin, user_metrics, autometric, lease } = sockets;
+    let sidecar = Arc::new(Sidecar::new(config, links.observer.clone()));
+    let main_port = serve_main(&sidecar, serving, serving_tls, links.worker.clone(), &shutdown);
+    run_until_drained(&sidecar, main_port, SidePorts { admin, user_metrics, autometric, lease }, links, &shutdown)
+        .await;
+}
+
+/// Creates a sidecar without a main port. Returns what its activator calls, and the counterpart of [`run`], which must
+/// run on the thread of `links.worker`.
+pub fn embed(
+    config: Config,
+    lease: Option<std::net::TcpListener>,
+    links: Links,
+    shutdown: Shutdown,
+) -> (Arc<Callee>, impl Future<Output = std::io::Result<()>> + use<>) {
+    // The activator has named the client, and is no hop for `X-Forwarded-For`.
+    let config = Config { embedded: true, name_peer: NamePeer::Never, ..config };
+    let sidecar = Arc::new(Sidecar::new(config, links.observer.clone()));
+    let callee = ProxyService::new(sidecar.clone()).callee(links.worker.clone());
+    let running = async move {
+        let lease = lease.map(TcpListener::from_std).transpose().inspect_err(|_| sidecar.connections.stop())?;
+        let calls = async {
+            drain::wait_until_port_may_close(&sidecar, &shutdown).await;
+            sidecar.connections.drain();
+        };
+        run_until_drained(&sidecar, calls, SidePorts { lease, ..SidePorts::default() }, links, &shutdown).await;
+        Ok(())
+    };
+    (callee, running)
+}
+
+/// The listeners beside the main port. See [`Sockets`].
+#[derive(Default)]
+struct SidePorts {
+    admin: Option<TcpListener>,
+    user_metrics: Option<TcpListener>,
+    autometric: Option<TcpListener>,
+    lease: Option<TcpListener>,
+}
+
+/// Runs the sidecar's tasks and its drain. `main_port` completes once it takes no further requests.
+async fn run_until_drained(
+    sidecar: &Arc<Sidecar>,
+    main_port: impl Future<Output = ()>,
+    side_ports: SidePorts,
+    links: Links,
+    shutdown: &Shutdown,
+) {
     let latest_report = Arc::new(Latest::new(&sidecar.config.pod));
 
-    let pushing = spawn_push(&sidecar, &latest_report);
-    let announcing = spawn_announcement(&sidecar, &links.worker);
+    let pushing = spawn_push(sidecar, &latest_report);
+    let announcing = spawn_announcement(sidecar, &links.worker);
     let moving_to_preferred = tokio::spawn({
         let sidecar = sidecar.clone();
         async move { sidecar.app.move_to_preferred().await }
     });
     let reporting = critical::spawn("report", report::run(sidecar.clone(), latest_report.clone(), links.stats));
-    let side_ports = spawn_side_ports(&sidecar, &latest_report, &mut sockets);
+    let side_ports = spawn_side_ports(sidecar, &latest_report, side_ports);
 
     let serving = async {
         let drained = async {
-            serve_main(&sidecar, sockets.serving, sockets.serving_tls, links.worker, &shutdown).await;
-            drain::finish(&sidecar).await;
+            main_port.await;
+            drain::finish(sidecar).await;
         };
         tokio::select! {
             () = drained => {}
-            never = drain::limit(&sidecar, &shutdown) => never,
+            never = drain::limit(sidecar, shutdown) => never,
         }
         let _ = sidecar.drain_finished.set(());
         drain::close_side_ports(&side_ports).await;
@@ -172,11 +217,10 @@ fn spawn_announcement(sidecar: &Arc<Sidecar>, worker: &Worker) -> Option<JoinHan
     Some(tokio::spawn(announce::run(sidecar.clone(), worker.clone(), activators)))
 }
 
-/// Takes the side ports' listeners out of `sockets` and serves them. Returns the ports' shutdown handles, in the order
-/// in which the ports are to close.
-fn spawn_side_ports(sidecar: &Arc<Sidecar>, latest_report: &Arc<Latest>, sockets: &mut Sockets) -> Vec<Shutdown> {
+/// Serves the side ports. Returns their shutdown handles, in the order in which the ports are to close.
+fn spawn_side_ports(sidecar: &Arc<Sidecar>, latest_report: &Arc<Latest>, ports: SidePorts) -> Vec<Shutdown> {
     let mut shutdowns = Vec::new();
-    if let Some(listener) = sockets.lease.take() {
+    if let Some(listener) = ports.lease {
         let shutdown = Shutdown::new();
         let serving = ports::lease::serve(sidecar.clone(), listener, shutdown.clone());
         // An embedded sidecar ends with its pod while the process goes on, so its task must not be critical: the end
@@ -188,19 +232,19 @@ fn spawn_side_ports(sidecar: &Arc<Sidecar>, latest_report: &Arc<Latest>, sockets
         }
         shutdowns.push(shutdown);
     }
-    if let Some(listener) = sockets.admin.take() {
+    if let Some(listener) = ports.admin {
         let shutdown = Shutdown::new();
         critical::spawn("admin port", admin::serve(sidecar.clone(), listener, shutdown.clone()));
         shutdowns.push(shutdown);
     }
-    if let Some(listener) = sockets.user_metrics.take()
+    if let Some(listener) = ports.user_metrics
         && let Some(metrics) = sidecar.observer.metrics()
     {
         let shutdown = Shutdown::new();
         tokio::spawn(usermetric::serve(metrics, listener, shutdown.clone()));
         shutdowns.push(shutdown);
     }
-    if let Some(listener) = sockets.autometric.take() {
+    if let Some(listener) = ports.autometric {
         let shutdown = Shutdown::new();
         critical::spawn("stat port", autometric::serve(latest_report.clone(), listener, shutdown.clone()));
         shutdowns.push(shutdown);
@@ -245,11 +289,9 @@ async fn serve_main(
     tokio::join!(serving_plaintext, serving_tls, closing_when_quiet);
 }
 
-/// Makes the port respond with `Connection: close` once a drain has begun. A strict or embedded sidecar
-/// leaves the port as it is.
+/// Makes the port respond with `Connection: close` once a drain has begun. A strict sidecar leaves it as it is.
 fn with_drain_rules(port: Port, sidecar: &Sidecar) -> Port {
-    // An embedded sidecar's only client is an activator, which has already stopped sending it requests.
-    if sidecar.config.compat == Compat::Strict || sidecar.config.embedded {
+    if sidecar.config.compat == Compat::Strict {
         return port;
     }
     let rules = DrainRules { announced: sidecar.terminated.clone(), remote_linger: LINGER, finishes_handshakes: true };

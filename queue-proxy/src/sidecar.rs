@@ -82,6 +82,10 @@ impl Sidecar {
         if config.app_protocol == AppProtocol::H2c {
             config.readiness.detect_http2 = true;
         }
+        if config.stream_grace.is_some() || config.drains_sessions || config.last_resort.is_some() {
+            // Only this record tells streams from other requests.
+            config.activity.get_or_insert_default();
+        }
         let limiter = new_limiter(&config, &observer);
         let timeline = Mutex::new(Timeline::new(clock::now()));
         let prober = Prober::new(&config.readiness, config.compat, config.in_pod).with_embedded(config.embedded);

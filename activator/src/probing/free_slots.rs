@@ -72,7 +72,7 @@ async fn request_free_slots(revision: &Revision, pod: &Pod, waited: Duration, wo
     // A poll is never handed back, so it needs no random nonce.
     request.append(Name::Offer, Offer::new([b'0'; 16], waited.max(Duration::from_micros(1))).as_bytes());
     let Reply { head, .. } = tokio::select! {
-        reply = probe::deliver(revision, pod.address, request, worker) => reply?,
+        reply = probe::deliver(revision, pod, request, worker) => reply?,
         () = worker.wheel().sleep(LONG_POLL_MAX + TIMEOUT_MARGIN) => return None,
     };
     if head.status() != StatusCode::OK {

@@ -46,8 +46,20 @@ fn request_to_address(revision: &Revision, address: SocketAddr) -> RequestHead {
     head
 }
 
-/// Sends a probe request, and returns its response.
+/// Sends a probe request to a pod's sidecar, and returns its response.
 pub(super) async fn deliver(
+    revision: &Revision,
+    pod: &Pod,
+    head: RequestHead,
+    worker: &Worker,
+) -> Option<Reply<Received>> {
+    match &pod.callee {
+        Some(sidecar) => sidecar.ask_on(worker, &head).await.ok(),
+        None => deliver_to(revision, pod.address, head, worker).await,
+    }
+}
+
+async fn deliver_to(
     revision: &Revision,
     address: SocketAddr,
     mut head: RequestHead,
@@ -61,7 +73,7 @@ pub(super) async fn deliver(
 /// connection.
 pub(crate) async fn to_pod(revision: &Revision, pod: &Pod, timeout: Duration, worker: &Worker) -> ProbeResult {
     if pod.condition.has_sidecar() {
-        return send(revision, pod.address, request(revision, pod), timeout, worker).await;
+        return result_of(deliver(revision, pod, request(revision, pod), worker), timeout, worker).await;
     }
     match tokio::time::timeout(timeout, tokio::net::TcpStream::connect(pod.address)).await {
         Ok(Ok(_)) => ProbeResult { outcome: Answer::Passed, headers: HeaderMap::new() },
@@ -76,18 +88,16 @@ pub(crate) async fn to_address(
     timeout: Duration,
     worker: &Worker,
 ) -> ProbeResult {
-    send(revision, address, request_to_address(revision, address), timeout, worker).await
+    result_of(deliver_to(revision, address, request_to_address(revision, address), worker), timeout, worker).await
 }
 
-async fn send(
-    revision: &Revision,
-    address: SocketAddr,
-    request: RequestHead,
+async fn result_of(
+    response: impl Future<Output = Option<Reply<Received>>>,
     timeout: Duration,
     worker: &Worker,
 ) -> ProbeResult {
     let exchange = async {
-        let Reply { head, body } = deliver(revision, address, request, worker).await?;
+        let Reply { head, body } = response.await?;
         let body = read_body(body).await?;
         let outcome = Answer::new(head.status().as_u16(), &body, head.has(Name::Proxy));
         Some(ProbeResult { outcome, headers: head.to_map() })

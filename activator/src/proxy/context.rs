@@ -18,11 +18,12 @@ use http_proxy::body::upload::Upload;
 use http_proxy::message::head;
 use http_proxy::message::reason_code::ReasonCode;
 use http_proxy::message::request::RequestHead;
-use http_proxy::protocol::h1::{Interim, OnUpgrade};
+use http_proxy::protocol::h1::Interim;
 use http_proxy::scheduling::in_place;
 use http_proxy::scheduling::wheel::Sleep;
 use http_proxy::server::downstream::Downstream;
 use http_proxy::server::refusal::Refusal;
+use http_proxy::server::tunnel::ClientSide;
 use model::compat::Compat;
 use model::moment::Moment;
 use policy::admission::retry::{Attempts, Repeat};
@@ -251,7 +252,7 @@ pub(super) struct InboundRequest {
     /// Sends 1xx responses to the client.
     pub(super) interim: Option<Interim>,
     /// Yields the client's connection, if the client asks for another protocol.
-    pub(super) upgrade: Option<OnUpgrade>,
+    pub(super) upgrade: Option<ClientSide>,
 }
 
 impl InboundRequest {

@@ -36,7 +36,7 @@ pub(super) fn receive(
     activator: Activator,
     downstream: Arc<Downstream>,
     mut head: RequestHead,
-    incoming: Incoming,
+    mut incoming: Incoming,
 ) -> Result<(Session, InboundRequest), Reply<Body>> {
     let peer = downstream.ip();
     let is_unlisted_proxy = client::may_be_unlisted_proxy(&activator.shared, &downstream, &head);

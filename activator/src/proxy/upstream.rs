@@ -6,6 +6,7 @@ use super::offer::{self, Handback};
 use crate::revision::pods::Pod;
 use crate::revision::{passthrough, plain};
 use crate::routing::filters::Matched;
+use futures::future::Either;
 use http::Version;
 use http_proxy::admission::limiter::{Permit, RequeueCause};
 use http_proxy::body::deadline::Deadlines;
@@ -47,6 +48,7 @@ pub(super) struct AdditionalTarget {
 }
 
 /// How an attempt ended. `pod_failure` is set if the pod is at fault.
+#[expect(clippy::large_enum_variant, reason = "a box would cost each response an allocation")]
 pub(super) enum AttemptOutcome {
     /// The app has responded, or its sidecar has reported a failure.
     Response { response: UpstreamResponse, pod_failure: Option<FailureKind> },
@@ -298,7 +300,12 @@ pub(super) async fn send(
         let caller = PodCall { deadlines: &mut deadlines, permit, revision, pod, session, granted };
         let guard = AbandonGuard { caller, call: &mut delivery };
         let result = {
-            let mut sending = pin!(pool.forward(pod.address, head, body, guard.call));
+            let mut sending = pin!(match &pod.callee {
+                Some(callee) => {
+                    Either::Left(callee.call(&session.downstream, head, body, session.upload.as_ref(), guard.call))
+                }
+                None => Either::Right(pool.forward(pod.address, head, body, guard.call)),
+            });
             poll_fn(|cx| match sending.as_mut().poll(cx) {
                 Poll::Pending => guard.caller.deadlines.poll_before_response(interim.as_ref(), cx).map(Err),
                 sent => sent.map(Ok),
@@ -321,7 +328,7 @@ pub(super) async fn send(
 /// Addresses the request to this attempt's pod, and returns the options with which the pool delivers it.
 #[inline]
 fn address(ctx: &mut RequestContext, attempt: &mut Attempt, is_additional_port: bool) -> Delivery {
-    let hold = hold_body(ctx, &mut attempt.nonce);
+    let hold = hold_body(ctx, &attempt.pod, &mut attempt.nonce);
     let RequestContext { session, request, revision, .. } = ctx;
     let head = &mut request.head;
     let pod = &attempt.pod;
@@ -375,13 +382,15 @@ fn address(ctx: &mut RequestContext, attempt: &mut Attempt, is_additional_port: 
 /// No offer is made that cannot be taken back. If its body cannot be kept, that waits in HTTP/1, and in HTTP/2 the
 /// request is no offer, and queues at the pod.
 #[inline]
-fn hold_body(ctx: &mut RequestContext, offer: &mut Option<Offer>) -> Hold {
+fn hold_body(ctx: &mut RequestContext, pod: &Pod, offer: &mut Option<Offer>) -> Hold {
     let InboundRequest { head, body, .. } = &mut ctx.request;
     if ctx.session.activator.shared.behavior.forward_expect && head.has(Name::Expect) {
         return Hold::UntilContinueOr(ctx.session.downstream.worker.wheel().sleep(EXPECT_TIMEOUT));
     }
     let is_http2 = head.version == Version::HTTP_2;
-    if offer.is_none() || body.streamed().is_none_or(|body| body.keep_for_offer(is_http2)) {
+    let is_kept = offer.is_none() || body.streamed().is_none_or(|body| body.keep_for_offer(is_http2));
+    // A callee reads nothing of a request that it hands back.
+    if is_kept || pod.callee.is_some() {
         return Hold::No;
     }
     if is_http2 {

@@ -223,10 +223,7 @@ impl Revision {
             return;
         }
         // Without `readiness`, the platform has probed the pods itself, and they all have Zeroscale's sidecar.
-        let pods = view.ready_pods().map(|pod| {
-            let secret = pod.secret.as_ref().and_then(|secret| secret.parse().ok());
-            Pod::with_secret(pod.name.clone(), pod.address, Condition::with_zeroscale_sidecar(), secret)
-        });
+        let pods = view.ready_pods().map(|pod| Pod::listed(pod, Condition::with_zeroscale_sidecar()));
         let limit = Some(view.spec.container_concurrency).filter(|limit| *limit > 0);
         self.apply_share(Share { pods: pods.collect(), limit }, view);
     }

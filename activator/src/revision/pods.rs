@@ -12,6 +12,7 @@ use http_proxy::message::fields::Fields;
 use http_proxy::message::name::Name;
 use http_proxy::message::secret::Secret;
 use http_proxy::server::abandoned::Abandoned;
+use http_proxy::server::callee::Callee;
 use model::moment::Moment;
 use model::service::PodName;
 use parking_lot::RwLock;
@@ -36,6 +37,8 @@ pub(crate) struct Pod {
     pub(crate) condition: Condition,
     /// The secret that the sidecar requires of a request with internal headers.
     pub(crate) secret: Option<Secret>,
+    /// The sidecar, if it runs in this process. `address` is then its app's.
+    pub(crate) callee: Option<Arc<Callee>>,
     /// The abandoned requests whose slots the activator keeps, because no sidecar does.
     pub(crate) abandoned: Abandoned,
     tag: OnceLock<Tag>,
@@ -43,60 +46,60 @@ pub(crate) struct Pod {
 }
 
 /// What tells one pod from another. The secret is needed because a StatefulSet's new pod may have the name and the
-/// address of the old one.
+/// address of the old one. The callee is needed because a local pod keeps both when its process is restarted.
 #[derive(PartialEq, Eq, Hash)]
 struct Identity {
     name: PodName,
     address: SocketAddr,
     secret: Option<Secret>,
+    callee: Option<u64>,
 }
 
 impl Pod {
     pub(crate) fn new(name: PodName, address: SocketAddr, condition: Condition) -> Arc<Pod> {
-        Pod::with_secret(name, address, condition, None)
+        Arc::new(Pod::plain(name, address, condition))
     }
 
-    pub(crate) fn with_secret(
-        name: PodName,
-        address: SocketAddr,
-        condition: Condition,
-        secret: Option<Secret>,
-    ) -> Arc<Pod> {
+    /// Returns the pod that a platform lists.
+    pub(crate) fn listed(pod: &model::service::Pod, condition: Condition) -> Arc<Pod> {
         Arc::new(Pod {
+            secret: pod.secret.as_ref().and_then(|secret| secret.parse().ok()),
+            callee: pod.embedded.as_ref().and_then(Callee::of),
+            ..Pod::plain(pod.name.clone(), pod.address, condition)
+        })
+    }
+
+    fn plain(name: PodName, address: SocketAddr, condition: Condition) -> Pod {
+        Pod {
             name,
             address,
             host: address.to_string().into(),
             condition,
-            secret,
+            secret: None,
+            callee: None,
             abandoned: Abandoned::default(),
             tag: OnceLock::new(),
             has_been_active: AtomicBool::new(false),
-        })
+        }
     }
 
     /// Returns the same pod at a port of its app, which bypasses the sidecar.
     pub(crate) fn app_at(&self, port: u16) -> Arc<Pod> {
-        let address = SocketAddr::new(self.address.ip(), port);
-        Arc::new(Pod {
-            name: self.name.clone(),
-            address,
-            host: address.to_string().into(),
-            condition: Condition::without_sidecar(),
-            secret: None,
-            abandoned: self.abandoned.clone(),
-            tag: OnceLock::new(),
-            has_been_active: AtomicBool::new(false),
-        })
+        let app = Pod::plain(self.name.clone(), SocketAddr::new(self.address.ip(), port), Condition::without_sidecar());
+        Arc::new(Pod { abandoned: self.abandoned.clone(), ..app })
     }
 
     fn identity(&self) -> Identity {
-        Identity { name: self.name.clone(), address: self.address, secret: self.secret.clone() }
+        let callee = self.callee.as_ref().map(|callee| callee.id);
+        Identity { name: self.name.clone(), address: self.address, secret: self.secret.clone(), callee }
     }
 
     pub(crate) fn tag(&self) -> Tag {
         *self.tag.get_or_init(|| {
+            let callee = self.callee.as_ref().map(|callee| callee.id.to_be_bytes());
             let secret = self.secret.as_ref().map(|secret| secret.value().as_bytes());
-            Tag::of(&[self.name.as_bytes(), self.host.as_bytes(), secret.unwrap_or_default()])
+            let unique = secret.or(callee.as_ref().map(|id| &id[..]));
+            Tag::of(&[self.name.as_bytes(), self.host.as_bytes(), unique.unwrap_or_default()])
         })
     }
 

@@ -457,7 +457,7 @@ fn same_or_new<'p>(listed: &model::service::Pod, previous: impl IntoIterator<Ite
     let is_same = |old: &&Arc<Pod>| old.address == listed.address && old.name == listed.name && old.secret == secret;
     match previous.into_iter().find(is_same) {
         Some(old) => old.clone(),
-        None => Pod::with_secret(listed.name.clone(), listed.address, initial_condition(listed.has_sidecar), secret),
+        None => Pod::listed(listed, initial_condition(listed.has_sidecar)),
     }
 }
 

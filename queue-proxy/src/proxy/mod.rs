@@ -47,9 +47,6 @@ fn proxy(
     async move {
         let wants_grpc_errors = sidecar.settings.grpc_errors && grpc_status::is_call(&head);
         let finish = |reply| Handled::Reply(if wants_grpc_errors { refusal::as_grpc(reply) } else { reply });
-        if receive::bypasses_activator(&sidecar, &head) {
-            return finish(Refusal::new(ReasonCode::InternalPort).closing().response().into());
-        }
         let (mut ctx, mut request) = receive::receive(&sidecar, &downstream, &mut head, body);
         if let Some(probe) = &request.probe {
             let response = Box::pin(probes::respond(&sidecar, &downstream, probe, &head, ctx.offer.as_deref())).await;

@@ -10,7 +10,6 @@ use http_proxy::body::Body;
 use http_proxy::body::deadline::Deadlines;
 use http_proxy::body::incoming::Incoming;
 use http_proxy::body::upload::Upload;
-use http_proxy::client::warm_up::WARM_UP;
 use http_proxy::message::fields::Fields;
 use http_proxy::message::head::{self, Probe};
 use http_proxy::message::name::{Name, Names};
@@ -18,8 +17,10 @@ use http_proxy::message::request::RequestHead;
 use http_proxy::message::trust::Trust;
 use http_proxy::message::upgrade::decline_http2;
 use http_proxy::message::{forwarded, headers, scrape};
-use http_proxy::protocol::h1::{Interim, OnUpgrade};
+use http_proxy::protocol::h1::Interim;
 use http_proxy::server::downstream::Downstream;
+use http_proxy::server::tunnel::ClientSide;
+use http_proxy::warm_up::WARM_UP;
 use model::compat::Compat;
 use request_telemetry::Arrival;
 use runtime::clock;
@@ -49,22 +50,9 @@ pub(super) struct InboundRequest {
 /// A client's request to switch protocols.
 pub(super) struct RequestedUpgrade {
     /// The client's side of the connection, which becomes available after the switch.
-    pub(super) client: OnUpgrade,
+    pub(super) client: ClientSide,
     /// The protocols that the client offers in its `Upgrade` header.
     pub(super) protocols: Box<[u8]>,
-}
-
-/// Returns whether a request has reached an embedded sidecar without passing its activator. The sidecar's port is open
-/// to the whole machine, and such a request has evaded the activator's access checks.
-#[inline]
-pub(super) fn bypasses_activator(sidecar: &Sidecar, request_headers: &Fields) -> bool {
-    sidecar.config.embedded && lacks_peer_secret(sidecar, request_headers)
-}
-
-/// Returns whether the sidecar has a peer secret that the request does not carry.
-#[inline]
-fn lacks_peer_secret(sidecar: &Sidecar, request_headers: &Fields) -> bool {
-    sidecar.config.peer_secret.as_ref().is_some_and(|secret| !secret.is_in(request_headers))
 }
 
 #[inline]
@@ -72,7 +60,7 @@ pub(super) fn receive<'a>(
     sidecar: &'a Arc<Sidecar>,
     downstream: &'a Downstream,
     head: &mut RequestHead,
-    body: Incoming,
+    mut body: Incoming,
 ) -> (RequestContext<'a>, InboundRequest) {
     let now = Instant::now();
     let moment = clock::at(now);
@@ -83,7 +71,7 @@ pub(super) fn receive<'a>(
     if !sidecar.settings.forward_h2c_upgrade {
         decline_http2(head);
     }
-    let upgrade = requested_upgrade(head, &body);
+    let upgrade = requested_upgrade(head, &mut body);
     // Only a trusted peer's user agent can mark a probe, so that other clients cannot pose as the kubelet.
     let by_agent = sidecar.config.in_pod && head::is_prober(head) && trust.peers.contains(peer);
     let body_length = body.size_hint().exact();
@@ -94,7 +82,8 @@ pub(super) fn receive<'a>(
     let is_proxied = head::is_proxied(head);
     let is_uncounted = is_uncounted(sidecar, head, received);
     let offer = if sidecar.settings.accept_offers { head.get(Name::Offer).map(Box::from) } else { None };
-    if offer.is_some() {
+    // A call comes with the client's own connection.
+    if offer.is_some() && !matches!(body, Incoming::Called(_)) {
         note_activator(downstream);
     }
     downstream.note_credentials(head);
@@ -117,7 +106,8 @@ pub(super) fn receive<'a>(
 
 #[inline]
 fn trust_for<'a>(sidecar: &'a Sidecar, request_headers: &Fields) -> &'a Trust {
-    if lacks_peer_secret(sidecar, request_headers) { &sidecar.trust_without_secret } else { &sidecar.config.trust }
+    let lacks_secret = sidecar.config.peer_secret.as_ref().is_some_and(|secret| !secret.is_in(request_headers));
+    if lacks_secret { &sidecar.trust_without_secret } else { &sidecar.config.trust }
 }
 
 /// Returns whether the request is a probe from a kubelet with a link-local address. Call it before the internal headers
@@ -129,7 +119,7 @@ fn is_link_local_probe(sidecar: &Sidecar, peer: IpAddr, request_headers: &Fields
 }
 
 #[inline]
-fn requested_upgrade(request_headers: &Fields, body: &Incoming) -> Option<Box<RequestedUpgrade>> {
+fn requested_upgrade(request_headers: &Fields, body: &mut Incoming) -> Option<Box<RequestedUpgrade>> {
     let protocols = headers::upgrade_protocol(request_headers)?.into();
     Some(Box::new(RequestedUpgrade { client: body.on_upgrade()?, protocols }))
 }
@@ -182,10 +172,7 @@ fn rewrite_for_app(ctx: &RequestContext<'_>, peer: IpAddr, head: &mut RequestHea
     if !head.has_host() {
         head.address(config.app.to_string().as_bytes());
     }
-    // An embedded sidecar's peer is the activator in the same process, which is no hop for `X-Forwarded-For`.
-    if !config.embedded {
-        headers::add_peer(head, peer, config.name_peer);
-    }
+    headers::add_peer(head, peer, config.name_peer);
     // In a pod, the TLS port's peer is a proxy, which knows the real scheme.
     if ctx.downstream.tls && settings.name_scheme && !head.has(Name::XForwardedProto) {
         head.append(Name::XForwardedProto, b"https");

@@ -1,14 +1,16 @@
-//! Connects the HTTP server to the request path.
+//! Connects the HTTP server, or an activator in this process, to the request path.
 
 use super::proxy;
 use crate::sidecar::Sidecar;
 use http_proxy::body::incoming::Incoming;
 use http_proxy::message::request::RequestHead;
+use http_proxy::scheduling::in_place;
+use http_proxy::server::callee::Callee;
 use http_proxy::server::client_timeouts::ClientTimeouts;
 use http_proxy::server::downstream::Downstream;
 use http_proxy::server::handled::Handled;
 use http_proxy::server::serve::{self, Port, PortService, Settings};
-use http_proxy::server::worker::Workers;
+use http_proxy::server::worker::{Worker, Workers};
 use std::pin::Pin;
 use std::sync::{Arc, Once};
 
@@ -33,6 +35,12 @@ impl ProxyService {
         settings: Settings,
     ) -> Pin<Box<dyn Future<Output = ()> + Send>> {
         Box::pin(serve::serve_requests(port, workers, settings, self.sidecar.connections.clone(), self))
+    }
+
+    /// Serves calls, which count as the main port's connections.
+    pub(crate) fn callee(self, worker: Worker) -> Arc<Callee> {
+        let calls = self.sidecar.connections.clone();
+        Callee::new(move |client, head, body| in_place::pinned(|| self.handle(client, head, body)), calls, worker)
     }
 }
 

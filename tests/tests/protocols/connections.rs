@@ -53,11 +53,17 @@ async fn a_burst_passes_through_a_small_listen_backlog() {
 
 #[tokio::test]
 async fn idle_connections_starve_neither_requests_nor_probes() {
-    let app = serial_app(usize::MAX, OK);
-    let probe = format!(r#"{{"httpGet":{{"port":{}}},"periodSeconds":1,"timeoutSeconds":3600}}"#, app.port());
-    let readiness = Readiness::parse(&probe, false, app, Compat::Better).unwrap();
-    let proxies = Proxies::with(app, |config| config.readiness = readiness).await;
-    for entry in proxies.entries() {
+    let start = async || {
+        let app = serial_app(usize::MAX, OK);
+        let probe = format!(r#"{{"httpGet":{{"port":{}}},"periodSeconds":1,"timeoutSeconds":3600}}"#, app.port());
+        let readiness = Readiness::parse(&probe, false, app, Compat::Better).unwrap();
+        Proxies::with(app, |config| config.readiness = readiness.clone()).await
+    };
+    // Each sidecar needs an app of its own.
+    let proxies = start().await;
+    let other = start().await;
+    let [sidecar, activator, _] = proxies.entries();
+    for entry in [sidecar, activator, other.entries()[2]] {
         Client::Http1.expect_all(entry, 10, 1, "ok").await;
         // The pooled connection becomes too old to be trusted with a POST.
         sleep(Duration::from_millis(300)).await;
@@ -153,7 +159,8 @@ async fn with_hold_slot_the_app_does_not_see_a_disconnect() {
 
 #[tokio::test]
 async fn accepted_connections_run_a_keepalive_timer() {
-    let proxies = Proxies::start(serial_app(usize::MAX, OK)).await;
+    let app = App::start().await;
+    let proxies = Proxies::start(app.address).await;
     for entry in proxies.entries() {
         Client::Http1.expect_all(entry, 1, 0, "ok").await;
         let client = send(entry, "G").await;

@@ -61,7 +61,7 @@ async fn the_first_requests_of_every_client_reach_every_app() {
     use Upstream::*;
     pace_clock();
     for app in [Both, Http1, Http1WithoutStatusLine, Http1Silent, Http2] {
-        for (entry, concurrent) in [(0, 1), (1, 3)] {
+        for (entry, concurrent) in [(0, 1), (1, 3), (2, 3)] {
             let mut cases = JoinSet::new();
             for client in CLIENTS {
                 for length in [0, 3, 400_000] {

@@ -20,4 +20,5 @@ mod sharing;
 mod stream_ends;
 mod streaming;
 mod support;
+mod targets;
 mod uploads;

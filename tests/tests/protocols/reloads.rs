@@ -64,7 +64,7 @@ async fn connections_are_reused_after_any_number_of_reloads() {
         let mut rng = fastrand::Rng::with_seed(seed);
         let app = Reloading::start(Speaks::Http1).await;
         let proxies = Proxies::start(app.address).await;
-        let entry = proxies.entries()[rng.usize(..2)];
+        let entry = proxies.entries()[rng.usize(..3)];
         for _ in 0..rng.u8(1..4) {
             Client::Http1.expect_all(entry, rng.usize(8..32), 0, "HTTP/1.1").await;
             app.reload(Speaks::Http1).await;

@@ -143,7 +143,7 @@ async fn a_long_http2_upload_survives_a_handback() {
         OFFERS.fetch_add(1, SeqCst);
         relay(socket, broken.address)
     });
-    let Proxies { sidecar, activator } = Proxies::start(app).await;
+    let Proxies { sidecar, activator, .. } = Proxies::start(app).await;
     activator.ready(&[("broken", tap.await)]).await;
     let upload = tokio::spawn(Client::Http2.expect_all(activator.address, 1, LENGTH, "true"));
     until("the request is handed back", || OFFERS.load(SeqCst) > 0 && activator.held() == 1).await;

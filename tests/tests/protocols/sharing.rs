@@ -109,7 +109,7 @@ async fn cancels_never_end_a_connection_that_another_client_uses() {
             }
         });
         let proxies = Proxies::with(app.await, |config| config.app_protocol = AppProtocol::H2c).await;
-        let client = h2c::Client::open(proxies.entries()[rng.usize(..2)]).await.unwrap();
+        let client = h2c::Client::open(proxies.entries()[rng.usize(..3)]).await.unwrap();
         let _bystander = client.begin(h2c::request("GET", "/"), true).await.unwrap();
         for _ in 0..8 {
             for _ in 0..rng.usize(..60) {

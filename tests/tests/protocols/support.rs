@@ -17,10 +17,11 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// A sidecar and an activator in front of it.
+/// A sidecar with an activator in front of it, and another activator that calls its sidecar.
 pub(crate) struct Proxies {
     pub(crate) sidecar: TestSidecar,
     pub(crate) activator: TestActivator,
+    caller: TestActivator,
 }
 
 impl Proxies {
@@ -28,15 +29,28 @@ impl Proxies {
         Proxies::with(app, |_| {}).await
     }
 
-    pub(crate) async fn with(app: SocketAddr, change: impl FnOnce(&mut Config)) -> Proxies {
-        let (sidecar, activator) = (TestSidecar::with(app, 0, change).await, TestActivator::start(0).await);
-        activator.ready(&[("pod", sidecar.address)]).await;
-        Proxies { sidecar, activator }
+    pub(crate) async fn with(app: SocketAddr, change: impl Fn(&mut Config)) -> Proxies {
+        let (sidecar, activator) = pair(Target::Socket, app, 0, &change).await;
+        let (_, caller) = pair(Target::Call, app, 0, &change).await;
+        Proxies { sidecar, activator, caller }
     }
 
-    pub(crate) fn entries(&self) -> [SocketAddr; 2] {
-        [self.sidecar.address, self.activator.address]
+    pub(crate) fn entries(&self) -> [SocketAddr; 3] {
+        [self.sidecar.address, self.activator.address, self.caller.address]
     }
+}
+
+/// A sidecar with this limit, and an activator without one in front of it.
+pub(crate) async fn pair(
+    target: Target,
+    app: SocketAddr,
+    limit: u32,
+    change: impl FnOnce(&mut Config),
+) -> (TestSidecar, TestActivator) {
+    let sidecar = TestSidecar::of(target, app, limit, change).await;
+    let activator = TestActivator::start(0).await;
+    activator.ready_at(&[&sidecar]).await;
+    (sidecar, activator)
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -284,7 +284,7 @@ pub struct AdditionalPort {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pod {
     pub name: PodName,
-    /// Where requests are sent. The port is 0 while that is unknown.
+    /// Where requests are sent, by the `embedded` sidecar if there is one. The port is 0 while that is unknown.
     pub address: SocketAddr,
     pub state: PodState,
     /// When `state` last changed.
@@ -295,11 +295,25 @@ pub struct Pod {
     pub has_sidecar: Option<bool>,
     /// The secret that an activator must send for the pod's sidecar to trust its headers.
     pub secret: Option<Arc<str>>,
+    /// Its sidecar, if that runs in the activator's process.
+    pub embedded: Option<Embedded>,
     /// The state of the pod's doze, while it dozes. A dozing pod stays ready.
     pub doze: Option<Arc<Doze>>,
     /// Whether the pod terminates, but may still serve while no pod is ready.
     pub is_last_resort: bool,
 }
+
+/// A sidecar that the activator calls. Its type, `http_proxy`'s `Callee`, is unknown to this crate.
+#[derive(Clone, Debug)]
+pub struct Embedded(pub Arc<dyn std::any::Any + Send + Sync>);
+
+impl PartialEq for Embedded {
+    fn eq(&self, other: &Embedded) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+}
+
+impl Eq for Embedded {}
 
 /// The stage of a pod's life.
 ///
@@ -336,6 +350,7 @@ impl Pod {
             start_took: None,
             has_sidecar: None,
             secret: None,
+            embedded: None,
             doze: None,
             is_last_resort: false,
         }

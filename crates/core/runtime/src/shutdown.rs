@@ -2,7 +2,7 @@
 
 use std::future::Future;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
+use tokio_util::task::task_tracker::{TaskTracker, TaskTrackerToken};
 
 /// The shutdown signal that all tasks receive. Clones share it.
 #[derive(Clone, Debug, Default)]
@@ -60,6 +60,11 @@ impl Shutdown {
     /// Tracks a future that is run elsewhere.
     pub fn track<F: Future>(&self, task: F) -> impl Future<Output = F::Output> + use<F> {
         self.tasks.track_future(task)
+    }
+
+    /// Counts as a tracked task until it is dropped.
+    pub fn token(&self) -> TaskTrackerToken {
+        self.tasks.token()
     }
 
     /// Ready once no tracked task is left. Call it after [`Shutdown::drain`].

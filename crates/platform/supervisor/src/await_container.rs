@@ -6,11 +6,9 @@ use crate::describe;
 use crate::drain::{self, Desired};
 use crate::launch::Launched;
 use crate::obstacle::Obstacle;
-use crate::pod::{Failure, PodEvent, PodTask, RunEnd};
+use crate::pod::{Failure, PodEvent, PodTask, RunEnd, Serving};
 use crate::workload::Workload;
 use model::service::StartFailureKind;
-use std::net::SocketAddr;
-use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
@@ -69,18 +67,13 @@ fn timed_out(pod: &PodTask, launched: &Launched, step: &str) -> RunEnd {
     RunEnd::Failed(Failure::new(StartFailureKind::StartTimeout, text))
 }
 
-/// Makes a ready pod unready while its container is paused, so that new requests are held. `address` is the pod's.
-pub(super) async fn follow_pauses(
-    pod: &PodTask,
-    is_paused: Option<watch::Receiver<bool>>,
-    address: SocketAddr,
-    start_took: Duration,
-) -> ! {
+/// Makes a ready pod unready while its container is paused, so that new requests are held.
+pub(super) async fn follow_pauses(pod: &PodTask, is_paused: Option<watch::Receiver<bool>>, serving: Serving) -> ! {
     if let Some(mut is_paused) = is_paused {
         while is_paused.wait_for(|is_paused| *is_paused).await.is_ok() {
             pod.report(PodEvent::Unready).await;
             if is_paused.wait_for(|is_paused| !is_paused).await.is_ok() {
-                pod.report(PodEvent::Ready { address, start_took }).await;
+                pod.report(PodEvent::Ready(serving.clone())).await;
             }
         }
     }

@@ -6,7 +6,7 @@ use crate::container::is_run_command;
 use crate::output::Output;
 use http::header::HOST;
 use http::{HeaderName, HeaderValue};
-use http_proxy::message::secret::Secret;
+use http_proxy::server::callee::Callee;
 use model::moment::Moment;
 use model::revision::RevisionId;
 use model::service::{Dependency, Holding, PodName, Routes, ServiceSpec};
@@ -46,8 +46,6 @@ pub struct Config {
     pub lease_ports: bool,
     /// Does not restart a server that exits with 0 until [`crate::control::Control::resume`] asks for it.
     pub rest_after_exit: bool,
-    /// What the sidecars demand of every request. The snapshots give it to the activator.
-    pub sidecar_secret: Option<Secret>,
     /// The process's descriptors, which the pods draw on too.
     pub fds: Budget,
     /// Without it, no pod counts as busy.
@@ -83,7 +81,6 @@ impl Config {
             wait_for_forwarders: true,
             lease_ports: false,
             rest_after_exit: false,
-            sidecar_secret: None,
             fds: Budget::unlimited(),
             activity: None,
         }
@@ -344,7 +341,7 @@ pub struct SidecarRequest {
 /// A handle to a running sidecar. Dropping it shuts the sidecar down.
 #[derive(Debug)]
 pub struct RunningSidecar {
-    pub address: SocketAddr,
+    pub callee: Arc<Callee>,
     /// Cancel it to make the sidecar drain and close.
     pub shutdown: CancellationToken,
     /// Resolves, also by being dropped, when the sidecar has closed.

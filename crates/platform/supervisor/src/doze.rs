@@ -4,12 +4,12 @@ use crate::cgroups::{self, PodCgroup};
 use crate::config::{App, Check};
 use crate::container::Located;
 use crate::pod::{PodEvent, PodTask};
-use http_proxy::client::warm_up::WarmUp;
+use http_proxy::server::callee::Callee;
+use http_proxy::warm_up::{Target, WarmUp};
 use model::doze::Doze;
 use policy::scaling::doze::{self, reason};
 use runtime::cgroup::{Cgroup, Reclaimed, problem, swap_bytes};
 use std::future::pending;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -42,7 +42,7 @@ pub(super) async fn follow(
     cgroup: Option<&Result<PodCgroup, String>>,
     container: &Located,
     host: &str,
-    sidecar: SocketAddr,
+    sidecar: &Arc<Callee>,
 ) -> ! {
     let mut ordered = pod.doze.clone();
     let ready_since = Instant::now();
@@ -70,7 +70,7 @@ pub(super) async fn follow(
 }
 
 /// Returns when nothing is left to do but wait.
-async fn doze(pod: &PodTask, cgroup: Result<&Cgroup, &str>, host: &str, sidecar: SocketAddr) {
+async fn doze(pod: &PodTask, cgroup: Result<&Cgroup, &str>, host: &str, sidecar: &Arc<Callee>) {
     let mut state = Doze { since: (pod.shared.links.now)(), ..Doze::default() };
     let report = async |state: &Doze| {
         let memory = state.memory.map(|(before, after)| (doze::mebibytes(before), doze::mebibytes(after)));
@@ -90,8 +90,7 @@ async fn doze(pod: &PodTask, cgroup: Result<&Cgroup, &str>, host: &str, sidecar:
         Check::Http { path, .. } if spec.doze_warm.is_empty() => vec![path.clone()],
         _ => spec.doze_warm.clone(),
     };
-    let secret = pod.shared.config.sidecar_secret.clone();
-    let warm_up = WarmUp { address: sidecar, host: host.to_owned(), secret, paths };
+    let warm_up = WarmUp { target: Target::Callee(sidecar.clone()), host: host.to_owned(), paths };
     let mut repeated = None::<Instant>;
     loop {
         let Reclaimed { before, is_paged_out, problems } = cgroup.reclaim(false).await;

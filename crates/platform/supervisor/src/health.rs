@@ -5,10 +5,12 @@ use crate::drain::drain_limit;
 use crate::exec::Exec;
 use crate::obstacle::Obstacle;
 use crate::owner::Owner;
-use crate::pod::{PodEvent, PodTask};
+use crate::pod::{PodEvent, PodTask, Serving};
 use crate::probe::{Miss, Probe};
-use http::header::{HeaderName, HeaderValue, USER_AGENT};
-use http_proxy::message::secret::{SECRET, Secret};
+use http::Method;
+use http_proxy::message::name::Name;
+use http_proxy::message::request::RequestHead;
+use http_proxy::server::callee::Callee;
 use runtime::host_limit::HostLimit;
 use runtime::net::fds::Room;
 use std::io::ErrorKind;
@@ -16,7 +18,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpSocket;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
 /// The longest pause between probes of an unready pod.
@@ -28,10 +30,16 @@ const REOPEN_TIMEOUT: Duration = Duration::from_secs(3);
 /// A process that has become ready.
 pub(super) struct Watched {
     pub(super) app: SocketAddr,
-    pub(super) sidecar: SocketAddr,
+    pub(super) sidecar: Arc<Callee>,
     pub(super) start_took: Duration,
     pub(super) owner: Option<Owner>,
     pub(super) exec: Arc<Exec>,
+}
+
+impl Watched {
+    pub(super) fn serving(&self) -> Serving {
+        Serving { address: self.app, sidecar: Some(self.sidecar.clone()), start_took: self.start_took }
+    }
 }
 
 /// A time in which a pod fails its probes.
@@ -53,6 +61,7 @@ fn is_busy(work: Work, unready_for: Duration, drain_limit: Duration) -> bool {
 
 /// Reports changes of readiness, and returns when the pod has been unready for too long without being busy.
 pub(super) async fn watch(pod: &PodTask, watched: Watched) {
+    let serving = watched.serving();
     let Watched { app, sidecar, start_took, mut owner, exec } = watched;
     let probing = pod.probing();
     let start_timeout = pod.app.start_timeout;
@@ -68,8 +77,8 @@ pub(super) async fn watch(pod: &PodTask, watched: Watched) {
         }
         let probe = Probe { app, check: &pod.app.readiness, attempt: probing.attempt, exec: &exec };
         let outcome = match pod.shared.config.fds.room() {
-            Room::Free => check(probe, sidecar, pod.shared.config.sidecar_secret.as_ref()).await,
-            // The sidecar may not take the probe's connection.
+            Room::Free => check(probe, &sidecar).await,
+            // The probe may get no connection.
             _ => Err(Miss::AtLimit(HostLimit::Descriptors)),
         };
         let Err(miss) = outcome else {
@@ -77,7 +86,7 @@ pub(super) async fn watch(pod: &PodTask, watched: Watched) {
             if unready.take().is_some() {
                 obstacle.clear();
                 info!(pod = %pod.name, "pod ready again");
-                pod.report(PodEvent::Ready { address: sidecar, start_took }).await;
+                pod.report(PodEvent::Ready(serving.clone())).await;
             }
             continue;
         };
@@ -108,7 +117,7 @@ pub(super) async fn watch(pod: &PodTask, watched: Watched) {
     }
 }
 
-async fn check(probe: Probe<'_>, sidecar: SocketAddr, secret: Option<&Secret>) -> Result<(), Miss> {
+async fn check(probe: Probe<'_>, sidecar: &Arc<Callee>) -> Result<(), Miss> {
     // A port that NAT forwards has no listener, so only a connection can check it.
     if !is_bound(probe.app) {
         Probe { check: &Check::Tcp, ..probe }.once().await?;
@@ -117,13 +126,13 @@ async fn check(probe: Probe<'_>, sidecar: SocketAddr, secret: Option<&Secret>) -
         Check::Tcp => Ok(()),
         // The sidecar probes its app, because a direct probe would wait behind the sidecar's idle connection if
         // the app serves one at a time. With any other user agent it would forward the probe, and count it.
-        Check::Http { path, .. } => {
-            let mut headers = vec![
-                (USER_AGENT, HeaderValue::from_static("kube-probe/zeroscale")),
-                (HeaderName::from_static("k-network-probe"), HeaderValue::from_static("queue")),
-            ];
-            headers.extend(secret.map(|secret| (SECRET, secret.value().clone())));
-            Probe { app: sidecar, check: &Check::Http { path: path.clone(), headers }, ..probe }.once().await.map(drop)
+        Check::Http { .. } => {
+            let mut head = RequestHead::new(Method::GET, "/");
+            head.append(Name::UserAgent, b"kube-probe/zeroscale");
+            head.append(Name::NetworkProbe, b"queue");
+            let response = timeout(probe.attempt, sidecar.clone().ask(head, 0)).await.map_err(|_| Miss::Silent)?;
+            let status = response.map_err(|_| Miss::Refused)?;
+            if status.is_success() { Ok(()) } else { Err(Miss::Status(status.as_u16())) }
         }
         Check::Grpc(_) | Check::Exec(_) => probe.once().await.map(drop),
     }

@@ -15,8 +15,10 @@ use crate::probe::{Miss, Probe};
 use crate::progress::{self, Progress};
 use crate::readiness::{Forwarder, Passed, until_passed};
 use crate::reaper::{End, Exit};
+use crate::revision::NO_ADDRESS;
 use crate::workload::Patience;
 use crate::{Shared, await_container, describe, doze, exposure, health, worker};
+use http_proxy::server::callee::Callee;
 use model::doze::Doze;
 use model::revision::RevisionId;
 use model::service::{PodName, ServiceSpec, StartFailureKind};
@@ -35,8 +37,8 @@ use tracing::{info, warn};
 /// What a pod reports to the reconciler.
 #[derive(Debug)]
 pub(super) enum PodEvent {
-    /// The readiness probe passes. `address` is the sidecar's.
-    Ready { address: SocketAddr, start_took: Duration },
+    /// The readiness probe passes.
+    Ready(Serving),
     /// The readiness probe fails, but the process is still running.
     Unready,
     /// The app listens on this port instead of `PORT`.
@@ -51,6 +53,21 @@ pub(super) enum PodEvent {
     Exited,
     /// A start failed in a way that users should see.
     Failed(Failure),
+}
+
+/// How a ready pod is reached. A worker has neither an address nor a sidecar.
+#[derive(Clone, Debug)]
+pub(super) struct Serving {
+    /// The app's.
+    pub(super) address: SocketAddr,
+    pub(super) sidecar: Option<Arc<Callee>>,
+    pub(super) start_took: Duration,
+}
+
+impl Serving {
+    pub(super) fn of_worker(start_took: Duration) -> Serving {
+        Serving { address: NO_ADDRESS, sidecar: None, start_took }
+    }
 }
 
 /// An event and the pod that sent it.
@@ -244,24 +261,18 @@ impl PodTask {
         let ready_since = Instant::now();
         let sidecar = sidecar.insert(given);
         let exec = launched.exec.clone();
-        let watched = Watched { app: passed.app, sidecar: sidecar.address, start_took: took, owner, exec };
+        let watched = Watched { app: passed.app, sidecar: sidecar.callee.clone(), start_took: took, owner, exec };
         let run_end = self.while_ready(launched, sidecar, watched, &passed.check).await;
         (run_end, (!passed.was_never_accepted()).then(|| ready_since.elapsed()))
     }
 
-    pub(super) async fn ready(
-        &self,
-        pid: Option<u32>,
-        container: Located,
-        port: Option<u16>,
-        address: SocketAddr,
-        start_took: Duration,
-    ) {
-        info!(pod = %self.name, pid, port, took_ms = start_took.as_millis() as u64, "pod ready");
+    pub(super) async fn ready(&self, pid: Option<u32>, container: Located, serving: Serving) {
+        let port = serving.sidecar.as_ref().map(|_| serving.address.port());
+        info!(pod = %self.name, pid, port, took_ms = serving.start_took.as_millis() as u64, "pod ready");
         self.note(|history| history.became_ready(Instant::now()));
         let started = StartedPod { revision: self.app.revision.clone(), pid, container };
         self.shared.registry.lock().started.insert(self.name.clone(), started);
-        self.report(PodEvent::Ready { address, start_took }).await;
+        self.report(PodEvent::Ready(serving)).await;
     }
 
     /// Waits concurrently for the probes to pass and for the sidecar to start.
@@ -377,12 +388,12 @@ impl PodTask {
         watched: Watched,
         readiness: &Check,
     ) -> RunEnd {
-        let Watched { app, start_took, .. } = watched;
+        let app = watched.app;
+        let serving = watched.serving();
         self.previous_sidecar.iter().for_each(CancellationToken::cancel);
         let mark_ready = launched.process.on_ready();
         mark_ready();
-        self.ready(launched.process.pid(), launched.container.clone(), Some(app.port()), sidecar.address, start_took)
-            .await;
+        self.ready(launched.process.pid(), launched.container.clone(), serving.clone()).await;
         let mut desired = self.desired.clone();
         let unhealthy = launched.process.unhealthy_token();
         let is_hung = launched.is_hung.clone();
@@ -394,9 +405,9 @@ impl PodTask {
             std::future::pending::<!>().await
         };
         let host = readiness.host().and_then(|host| host.to_str().ok()).map_or_else(|| app.to_string(), str::to_owned);
-        let dozing = doze::follow(self, launched.cgroup.as_ref(), &launched.container, &host, sidecar.address);
+        let dozing = doze::follow(self, launched.cgroup.as_ref(), &launched.container, &host, &sidecar.callee);
         let exposed = exposure::watch(self, launched.process.pid(), app.port(), launched.process.published());
-        let pausing = await_container::follow_pauses(self, launched.process.pauses(), sidecar.address, start_took);
+        let pausing = await_container::follow_pauses(self, launched.process.pauses(), serving);
         tokio::select! {
             biased;
             end = launched.process.ended() => RunEnd::Ended(end),

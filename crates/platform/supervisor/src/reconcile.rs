@@ -369,7 +369,7 @@ impl Reconciler {
             return;
         };
         let name = self.names.next(&id.name);
-        let (desired, is_awaited) = revision.add(Arc::clone(&name), self.shared.config.sidecar_secret.as_ref(), now);
+        let (desired, is_awaited) = revision.add(Arc::clone(&name), now);
         let task = PodTask {
             name: Arc::clone(&name),
             app: Arc::clone(&revision.app),

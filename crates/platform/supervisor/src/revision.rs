@@ -3,10 +3,9 @@
 use crate::config::App;
 use crate::control::{Limit, Reply};
 use crate::drain::Desired;
-use crate::pod::{Failure, PodEvent};
-use http_proxy::message::secret::Secret;
+use crate::pod::{Failure, PodEvent, Serving};
 use model::moment::Moment;
-use model::service::{Path, Pod, PodName, PodState, ServiceView, StartFailure, StartFailureKind};
+use model::service::{Embedded, Path, Pod, PodName, PodState, ServiceView, StartFailure, StartFailureKind};
 use policy::scaling::needs::start::Progress;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -251,15 +250,9 @@ impl Revision {
     }
 
     /// Adds a starting pod, and returns the channel and the token for its task.
-    pub(super) fn add(
-        &mut self,
-        name: PodName,
-        secret: Option<&Secret>,
-        now: Moment,
-    ) -> (watch::Receiver<Desired>, CancellationToken) {
+    pub(super) fn add(&mut self, name: PodName, now: Moment) -> (watch::Receiver<Desired>, CancellationToken) {
         let (desired, receiver) = watch::channel(Desired::Run);
-        let secret = secret.and_then(|secret| secret.value().to_str().ok()).map(Arc::from);
-        let pod = Pod { secret, ..Pod::new(name, NO_ADDRESS, PodState::Starting, now) };
+        let pod = Pod::new(name, NO_ADDRESS, PodState::Starting, now);
         let is_awaited = CancellationToken::new();
         self.pods.push(Entry { pod, desired, is_awaited: is_awaited.clone(), stale: false, failed_at: None });
         (receiver, is_awaited)
@@ -334,8 +327,9 @@ impl Revision {
             return;
         };
         match event {
-            PodEvent::Ready { address, start_took } => {
+            PodEvent::Ready(Serving { address, sidecar, start_took }) => {
                 entry.pod.address = address;
+                entry.pod.embedded = sidecar.map(|callee| Embedded(callee));
                 entry.pod.start_took = Some(start_took);
                 entry.failed_at = None;
                 entry.enter(PodState::Ready, now);
@@ -347,6 +341,7 @@ impl Revision {
             PodEvent::Replace => entry.enter(PodState::Terminating, now),
             PodEvent::Lost => {
                 entry.pod.address = NO_ADDRESS;
+                entry.pod.embedded = None;
                 entry.pod.doze = None;
                 entry.enter(PodState::Starting, now);
             }

@@ -7,10 +7,9 @@ use crate::inspect::Tree;
 use crate::launch::Launched;
 use crate::obstacle::{Obstacle, SHOWN_AFTER};
 use crate::owner::Owner;
-use crate::pod::{Failure, PodEvent, PodTask, READY_MIN, RunEnd};
+use crate::pod::{Failure, PodEvent, PodTask, READY_MIN, RunEnd, Serving};
 use crate::probe::{Miss, Probe};
 use crate::readiness::EXEC_INTERVAL;
-use crate::revision::NO_ADDRESS;
 use crate::{await_container, describe, drain};
 use model::service::StartFailureKind;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -48,10 +47,10 @@ pub(super) async fn run(pod: &PodTask, launched: &mut Launched) -> (RunEnd, Opti
         }
         let start_took = since.elapsed();
         on_ready();
-        pod.ready(pid, container, None, NO_ADDRESS, start_took).await;
+        pod.ready(pid, container, Serving::of_worker(start_took)).await;
         match probe {
             Some(probe) => match watch(pod, probe, &exec, start_took).await {},
-            None => match await_container::follow_pauses(pod, pauses, NO_ADDRESS, start_took).await {},
+            None => match await_container::follow_pauses(pod, pauses, Serving::of_worker(start_took)).await {},
         }
     };
     let run_end = tokio::select! {
@@ -127,7 +126,7 @@ async fn watch(pod: &PodTask, probe: &WorkerProbe, exec: &Exec, start_took: Dura
                 misses = 0;
                 if !is_ready {
                     info!(pod = %pod.name, "pod ready again");
-                    pod.report(PodEvent::Ready { address: NO_ADDRESS, start_took }).await;
+                    pod.report(PodEvent::Ready(Serving::of_worker(start_took))).await;
                 }
             }
             Err(Miss::AtLimit(limit)) => limit.report(),

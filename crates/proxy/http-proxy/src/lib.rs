@@ -18,3 +18,4 @@ pub mod net;
 pub mod protocol;
 pub mod scheduling;
 pub mod server;
+pub mod warm_up;

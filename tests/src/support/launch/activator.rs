@@ -1,5 +1,6 @@
 //! Starts an activator.
 
+use super::TestSidecar;
 use crate::support::{ANY_PORT, PlatformFiles, Process, TIMEOUT, Variables, binaries, closed_address, fixtures};
 use activator::config::{AuthServers, Config};
 use activator::{Activator, Links, Sockets};
@@ -68,6 +69,11 @@ impl TestActivator {
 
     /// Starts one without revisions.
     pub async fn empty(fds: Budget, change: impl FnOnce(&mut Config)) -> TestActivator {
+        TestActivator::on(|shutdown| Workers::only(Worker::here(shutdown, fds)), change).await
+    }
+
+    /// Like [`TestActivator::empty`], on these workers.
+    pub async fn on(workers: impl FnOnce(&Shutdown) -> Workers, change: impl FnOnce(&mut Config)) -> TestActivator {
         let listener = TcpListener::bind(ANY_PORT).await.expect("a free port");
         let address = listener.local_addr().expect("an address");
         let ((snapshots, world), (applied, holding)) = (watch::channel(Arc::default()), watch::channel(Arc::default()));
@@ -75,7 +81,7 @@ impl TestActivator {
         let mut config = Config::new("activator", Trust::nobody(), AuthServers::Nowhere);
         change(&mut config);
         let activator = Activator::new(config, sink, applied);
-        let links = Links { snapshots: world, workers: Workers::only(Worker::here(&shutdown, fds)) };
+        let links = Links { snapshots: world, workers: workers(&shutdown) };
         let sockets = Sockets { serving: vec![listener.into()] };
         let ended = tokio::spawn(activator::run(activator.clone(), sockets, links, shutdown.clone()));
         let (spec, network) = (fixtures::spec(0), Network::default());
@@ -113,6 +119,16 @@ impl TestActivator {
         let has_sidecar = self.has_sidecar;
         let pods =
             pods.iter().map(|&(name, address, state)| Pod { state, has_sidecar, ..fixtures::pod(name, address) });
+        self.publish_pods(pods, path, start_failure).await;
+    }
+
+    /// Publishes the pods of these sidecars as ready, and no others.
+    pub async fn ready_at(&self, sidecars: &[&TestSidecar]) {
+        let pods = sidecars.iter().enumerate().map(|(index, sidecar)| sidecar.pod(&format!("pod-{index}")));
+        self.publish_pods(pods, Path::Activator, None).await;
+    }
+
+    async fn publish_pods(&self, pods: impl Iterator<Item = Pod>, path: Path, start_failure: Option<StartFailure>) {
         let view = ServiceView {
             path,
             start_failure,

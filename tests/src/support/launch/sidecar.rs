@@ -8,6 +8,7 @@ use crate::support::{
 };
 use http_proxy::message::trust::Trust;
 use http_proxy::server::worker::Worker;
+use model::service::{Embedded, Pod};
 use proto::stats::Stat;
 use queue_proxy::{Config, Links, Sockets};
 use request_telemetry::Observer;
@@ -21,10 +22,23 @@ use tokio::net::TcpListener;
 /// The autoscaler reads no more of a scraped stat.
 pub const STAT_BYTES_MAX: usize = 336;
 
+/// How an activator reaches a sidecar.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Target {
+    /// At its port.
+    Socket,
+    /// By a call, as inside `zeroscale`.
+    Call,
+}
+
+/// Both kinds.
+pub const TARGETS: [Target; 2] = [Target::Socket, Target::Call];
+
 /// A sidecar on the test's runtime.
 pub struct TestSidecar {
-    /// Where it listens.
+    /// Where it listens, or its app if it is called.
     pub address: SocketAddr,
+    embedded: Option<Embedded>,
     /// Drains or stops it.
     pub shutdown: Shutdown,
     /// Its reports.
@@ -60,28 +74,52 @@ impl TestSidecar {
         TestSidecar::launch(app, 0, change, add_ports).await
     }
 
+    /// Like [`TestSidecar::with`], as either kind of target.
+    pub async fn of(target: Target, app: SocketAddr, limit: u32, change: impl FnOnce(&mut Config)) -> TestSidecar {
+        if target == Target::Socket {
+            return TestSidecar::with(app, limit, change).await;
+        }
+        let (links, stats, shutdown) = links();
+        let (callee, run) = queue_proxy::embed(config(app, limit, change), None, links, shutdown.clone());
+        let ended = tokio::spawn(async { run.await.expect("it has no port to open") });
+        TestSidecar { address: app, embedded: Some(Embedded(callee)), shutdown, stats, ended }
+    }
+
+    /// Its pod, which is ready.
+    pub fn pod(&self, name: &str) -> Pod {
+        Pod { embedded: self.embedded.clone(), ..fixtures::pod(name, self.address) }
+    }
+
     async fn launch(
         app: SocketAddr,
         limit: u32,
         change: impl FnOnce(&mut Config),
         add_ports: impl FnOnce(&mut Sockets),
     ) -> TestSidecar {
-        let mut config = Config::new("pod-1", fixtures::id("rev"), app, Trust::loopback());
-        config.limit_to(limit);
-        config.timeouts = fixtures::LONG_TIMEOUTS;
-        config.serve.head_timeout = NEVER;
-        change(&mut config);
         let listener = TcpListener::bind(ANY_PORT).await.expect("a free port");
         let address = listener.local_addr().expect("an address");
         let mut sockets = Sockets::serving(listener);
         add_ports(&mut sockets);
-        let (sink, stats) = stats::link();
-        let shutdown = Shutdown::new();
-        let worker = Worker::here(&shutdown, Budget::unlimited());
-        let links = Links { stats: Some(sink), observer: Observer::off(), worker };
-        let run = queue_proxy::run(config, sockets, links, shutdown.clone());
-        TestSidecar { address, shutdown, stats, ended: tokio::spawn(run) }
+        let (links, stats, shutdown) = links();
+        let run = queue_proxy::run(config(app, limit, change), sockets, links, shutdown.clone());
+        TestSidecar { address, embedded: None, shutdown, stats, ended: tokio::spawn(run) }
     }
+}
+
+fn config(app: SocketAddr, limit: u32, change: impl FnOnce(&mut Config)) -> Config {
+    let mut config = Config::new("pod-1", fixtures::id("rev"), app, Trust::loopback());
+    config.limit_to(limit);
+    config.timeouts = fixtures::LONG_TIMEOUTS;
+    config.serve.head_timeout = NEVER;
+    change(&mut config);
+    config
+}
+
+fn links() -> (Links, StatSource, Shutdown) {
+    let (sink, stats) = stats::link();
+    let shutdown = Shutdown::new();
+    let worker = Worker::here(&shutdown, Budget::unlimited());
+    (Links { stats: Some(sink), observer: Observer::off(), worker }, stats, shutdown)
 }
 
 /// The `queue-proxy` program.

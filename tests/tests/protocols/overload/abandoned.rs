@@ -143,7 +143,7 @@ async fn under_a_limit_the_app_is_not_told_that_a_writer_has_left_and_the_slot_s
         app.gate.add_permits(1);
         app.serve(next, Duration::ZERO).await;
     };
-    for entry in [Entry::Sidecar, Entry::Both] {
+    for entry in [Entry::Sidecar, Entry::Both, Entry::Called] {
         join_all([("POST", false), ("DELETE", false), ("PUT", true)].map(|(method, h2)| case(entry, method, h2))).await;
     }
 }

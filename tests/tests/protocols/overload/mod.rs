@@ -19,21 +19,26 @@ use tokio::net::TcpStream;
 enum Entry {
     Sidecar,
     Both,
+    /// Both, with a sidecar that is called.
+    Called,
     ActivatorAlone,
 }
 
-const ENTRIES: [Entry; 3] = [Entry::Sidecar, Entry::Both, Entry::ActivatorAlone];
+const ENTRIES: [Entry; 4] = [Entry::Sidecar, Entry::Both, Entry::Called, Entry::ActivatorAlone];
 
 /// The proxies in front of one app.
 struct Front {
     address: SocketAddr,
     sidecar: TestSidecar,
+    /// Responds to probes.
+    probed: SocketAddr,
     _activator: TestActivator,
 }
 
 impl Front {
     async fn start(entry: Entry, app: SocketAddr, limit: u32, compat: Compat) -> Front {
-        let sidecar = TestSidecar::with(app, limit, |config| config.compat = compat).await;
+        let target = if entry == Entry::Called { Target::Call } else { Target::Socket };
+        let sidecar = TestSidecar::of(target, app, limit, |config| config.compat = compat).await;
         let own = std::net::TcpListener::bind("127.0.15.1:0").unwrap().local_addr().unwrap();
         let mut activator = TestActivator::with(limit, |config| {
             config.compat = compat;
@@ -42,24 +47,27 @@ impl Front {
             config.cluster = (entry == Entry::ActivatorAlone).then(|| Cluster::new("cluster.local", "10.0.0.1"));
         })
         .await;
-        let (address, pod) = match entry {
-            Entry::Sidecar => (sidecar.address, sidecar.address),
-            Entry::Both => (activator.address, sidecar.address),
-            Entry::ActivatorAlone => {
-                activator.port = Some(OwnPort { uid: "uid".into(), number: own.port() });
-                activator.has_sidecar = Some(false);
-                (own, app)
-            }
+        let address = match entry {
+            Entry::Sidecar => sidecar.address,
+            Entry::Both | Entry::Called => activator.address,
+            Entry::ActivatorAlone => own,
         };
-        activator.ready(&[("pod", pod)]).await;
-        Front { address, sidecar, _activator: activator }
+        if entry == Entry::ActivatorAlone {
+            activator.port = Some(OwnPort { uid: "uid".into(), number: own.port() });
+            activator.has_sidecar = Some(false);
+            activator.ready(&[("pod", app)]).await;
+        } else {
+            activator.ready_at(&[&sidecar]).await;
+        }
+        let probed = if entry == Entry::Called { activator.address } else { sidecar.address };
+        Front { address, sidecar, probed, _activator: activator }
     }
 
     /// Returns once the proxies have seen what was sent before. They share the test's thread, and a later
     /// connection's round trip cannot overtake that.
     async fn settle(&self) {
         for _ in 0..2 {
-            get(self.sidecar.address, "/", "user-agent: kube-probe/1\r\nk-network-probe: queue\r\n").await;
+            get(self.probed, "/", "user-agent: kube-probe/1\r\nk-network-probe: queue\r\n").await;
         }
     }
 

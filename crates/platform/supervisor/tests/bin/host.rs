@@ -12,6 +12,8 @@ use supervisor::{reaper, setup};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
+#[path = "../process/support/sidecar.rs"]
+mod sidecar;
 #[path = "../process/support/spec.rs"]
 mod spec;
 
@@ -51,7 +53,7 @@ async fn host(command: Vec<OsString>) -> ExitCode {
 }
 
 async fn run_sidecars(mut requests: mpsc::Receiver<SidecarRequest>) {
-    while let Some(SidecarRequest { upstream, reply, .. }) = requests.recv().await {
+    while let Some(SidecarRequest { upstream, readiness, reply, .. }) = requests.recv().await {
         let shutdown = CancellationToken::new();
         let (closed, ended) = oneshot::channel();
         let token = shutdown.clone();
@@ -59,6 +61,6 @@ async fn run_sidecars(mut requests: mpsc::Receiver<SidecarRequest>) {
             token.cancelled().await;
             let _ = closed.send(());
         });
-        let _ = reply.send(Ok(RunningSidecar { address: upstream, shutdown, ended }));
+        let _ = reply.send(Ok(RunningSidecar { callee: sidecar::probing(upstream, readiness), shutdown, ended }));
     }
 }

@@ -1,8 +1,10 @@
 //! A request body, in either HTTP version.
 
+use super::called::Passed;
 use super::replay::PREFIX_BYTES_MAX;
 use crate::body::BodyError;
 use crate::protocol::{h1, http2};
+use crate::server::tunnel::ClientSide;
 use bytes::Bytes;
 use http_body::{Body as HttpBody, Frame, SizeHint};
 use std::pin::Pin;
@@ -12,6 +14,8 @@ use std::task::{Context, Poll};
 pub enum Incoming {
     Http1(h1::Incoming),
     Http2(http2::Incoming),
+    /// From an activator in this process.
+    Called(Box<Passed>),
 }
 
 impl Incoming {
@@ -32,6 +36,7 @@ impl Incoming {
         match self {
             Incoming::Http1(body) => body.take_arrived(PREFIX_BYTES_MAX),
             Incoming::Http2(body) => body.take_arrived(),
+            Incoming::Called(_) => None,
         }
     }
 
@@ -41,14 +46,16 @@ impl Incoming {
         match self {
             Incoming::Http1(body) => Some(body.interim()),
             Incoming::Http2(body) => body.interim.clone(),
+            Incoming::Called(passed) => passed.interim.clone(),
         }
     }
 
-    /// The raw connection, once the response has accepted a requested upgrade.
-    pub fn on_upgrade(&self) -> Option<h1::OnUpgrade> {
+    /// The client's side of the tunnel, for when the response has accepted a requested upgrade.
+    pub fn on_upgrade(&mut self) -> Option<ClientSide> {
         match self {
-            Incoming::Http1(body) => body.on_upgrade(),
+            Incoming::Http1(body) => body.on_upgrade().map(ClientSide::Connection),
             Incoming::Http2(_) => None,
+            Incoming::Called(passed) => passed.upgrade.take().map(ClientSide::Caller),
         }
     }
 }
@@ -61,6 +68,7 @@ impl HttpBody for Incoming {
         match self.get_mut() {
             Incoming::Http1(body) => Pin::new(body).poll_frame(cx).map_err(BodyError::from),
             Incoming::Http2(body) => Pin::new(body).poll_frame(cx).map_err(BodyError::from),
+            Incoming::Called(passed) => Pin::new(&mut passed.body).poll_frame(cx),
         }
     }
 
@@ -69,6 +77,7 @@ impl HttpBody for Incoming {
         match self {
             Incoming::Http1(body) => body.is_end_stream(),
             Incoming::Http2(body) => body.is_end_stream(),
+            Incoming::Called(passed) => passed.body.is_end_stream(),
         }
     }
 
@@ -77,6 +86,7 @@ impl HttpBody for Incoming {
         match self {
             Incoming::Http1(body) => body.size_hint(),
             Incoming::Http2(body) => body.size_hint(),
+            Incoming::Called(passed) => passed.body.size_hint(),
         }
     }
 }

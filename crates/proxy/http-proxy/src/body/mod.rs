@@ -1,5 +1,6 @@
 //! One body type for all requests and responses, with timeouts, metering and replay.
 
+pub mod called;
 pub mod deadline;
 pub mod held;
 pub mod incoming;

@@ -61,6 +61,11 @@ pub(crate) trait UpstreamBody: Send {
         None
     }
 
+    /// See [`Received::is_sending`].
+    fn is_sending(&self) -> bool {
+        false
+    }
+
     /// Whether the response has ended, and the exchange lasts until the request's body has too.
     fn awaits_upload(&self) -> bool {
         false
@@ -276,7 +281,8 @@ impl<M: Meter> UpstreamBody for Transfer<M> {
 
     fn poll_cut(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         self.arrived = None;
-        if let Some(Forwarded { deadlines, .. }) = &mut self.upstream {
+        if let Some(Forwarded { received, deadlines, .. }) = &mut self.upstream {
+            received.poll_blocked(cx);
             let expired =
                 if self.is_awaited { deadlines.poll_expired(cx) } else { deadlines.poll_expired_while_blocked(cx) };
             self.time_out(ready!(expired));
@@ -307,6 +313,13 @@ impl<M: Meter> UpstreamBody for Transfer<M> {
 
     fn take_timer(&mut self) -> Option<Box<Sleep>> {
         self.timer.take()
+    }
+
+    fn is_sending(&self) -> bool {
+        match &self.upstream {
+            Some(upstream) => upstream.received.is_sending(),
+            None => self.uploading.as_ref().is_some_and(|uploading| uploading.received.is_sending()),
+        }
     }
 
     fn awaits_upload(&self) -> bool {

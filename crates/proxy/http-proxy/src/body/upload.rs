@@ -51,6 +51,10 @@ impl Upload {
         if incoming.is_end_stream() {
             return (Body::empty(), None);
         }
+        // The caller watches its client already.
+        if let Incoming::Called(passed) = incoming {
+            return (passed.body, passed.upload);
+        }
         let is_sized = incoming.size_hint().exact().is_some();
         if let Some(bytes) = incoming.take_arrived() {
             return (Body::arrived(bytes, is_sized), None);
@@ -109,6 +113,12 @@ impl Upload {
     /// True once the body timeout has passed.
     pub fn has_timed_out(&self) -> bool {
         self.0.lock().timed_out
+    }
+
+    /// True once the client has broken the body off, or the body has exceeded a limit.
+    pub(crate) fn has_failed(&self) -> bool {
+        let state = self.0.lock();
+        state.failed || state.timed_out
     }
 
     /// True if the body failed or was slow, so that a failed request is not the upstream's fault.

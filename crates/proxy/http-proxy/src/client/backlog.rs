@@ -3,7 +3,7 @@
 //! A server with a fixed number of workers, often one, accepts a new connection
 //! only when another closes. If the other is idle in our pool, both sides wait.
 
-use super::Pool;
+use super::{Pool, Shared};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -66,12 +66,16 @@ impl Pool {
             // Accept queues are FIFO: a response on a later connection shows
             // that this one was accepted too.
             let may_be_blocked = || backlog.served.load(Ordering::Relaxed) <= ticket;
-            let mut _close_next = None;
+            let mut close_next = Vec::new();
             while may_be_blocked() {
                 shared.connector.wheel.sleep(pause).await;
-                _close_next = None;
-                if may_be_blocked() && !self.close_idle(address) {
-                    _close_next = Some(shared.http1.close_next(address));
+                close_next.clear();
+                if may_be_blocked() {
+                    shared.http1.note_stall(address);
+                    let pools = || std::iter::once(shared.clone()).chain(self.siblings());
+                    if !pools().any(|pool| pool.close_idle(address)) {
+                        close_next.extend(pools().map(|pool| pool.http1.close_next(address)));
+                    }
                 }
                 pause = (pause * 2).min(EVICT_AFTER_MAX);
             }
@@ -87,13 +91,14 @@ impl Pool {
         }
         result
     }
+}
 
+impl Shared {
     /// Closes one idle connection. False if there is none.
-    fn close_idle(&self, address: SocketAddr) -> bool {
-        let shared = &self.shared;
-        shared.http1.close_idle(address)
-            || shared.http2.close_idle(address)
-            || shared.app_http2.close_idle(address)
-            || shared.exclusive_http2.close_idle(address)
+    pub(super) fn close_idle(&self, address: SocketAddr) -> bool {
+        self.http1.close_idle(address)
+            || self.http2.close_idle(address)
+            || self.app_http2.close_idle(address)
+            || self.exclusive_http2.close_idle(address)
     }
 }

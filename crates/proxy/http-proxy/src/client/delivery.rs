@@ -98,7 +98,7 @@ impl Delivery {
         }
     }
 
-    pub(super) fn note_connected(&self) {
+    pub(crate) fn note_connected(&self) {
         if let Some(connected) = &self.connected {
             let _ = connected.set(Instant::now());
         }

@@ -20,7 +20,7 @@ impl SendError {
         SendError::broken(Cause::Unprocessed, Break::BeforeAnswer)
     }
 
-    pub(super) fn broken(cause: impl Into<Cause>, at: Break) -> SendError {
+    pub(crate) fn broken(cause: impl Into<Cause>, at: Break) -> SendError {
         SendError::Broken { cause: cause.into(), at }
     }
 

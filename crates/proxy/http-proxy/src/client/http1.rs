@@ -48,6 +48,8 @@ struct Server {
     resets: Resets,
     /// See [`Http1::close_next`].
     close_next: Option<Weak<()>>,
+    /// When a new connection last had to wait for its first response.
+    last_stall: Option<Instant>,
 }
 
 pub(super) struct Idle {
@@ -165,6 +167,14 @@ impl Http1 {
         let waiter = Arc::new(());
         self.servers.lock().by_address.entry(address).or_default().close_next = Some(Arc::downgrade(&waiter));
         waiter
+    }
+
+    pub(super) fn note_stall(&self, address: SocketAddr) {
+        self.servers.lock().by_address.entry(address).or_default().last_stall = Some(Instant::now());
+    }
+
+    pub(super) fn last_stall(&self, address: SocketAddr) -> Option<Instant> {
+        self.servers.lock().by_address.get(&address)?.last_stall
     }
 
     /// Records the idle timeout that the server advertises.

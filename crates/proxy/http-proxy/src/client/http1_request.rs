@@ -63,7 +63,7 @@ impl Http1 {
                 Box::pin(sending.await_end()).await?;
             }
             loop {
-                let (fd, age) = match self.take_for(&mut sending) {
+                let (fd, age) = match self.take_for(&mut sending, pool) {
                     Some((fd, age)) => (fd, Some(age)),
                     None => (Box::pin(self.connect(&mut sending, pool)).await?, None),
                 };
@@ -86,12 +86,18 @@ impl Http1 {
 
     /// Gives the delivery a pooled connection. Returns its descriptor, and how long it has been idle.
     #[inline]
-    fn take_for(&self, Sending { address, body, delivery, .. }: &mut Sending<'_>) -> Option<(Taken, Duration)> {
+    fn take_for(
+        &self,
+        Sending { address, body, delivery, .. }: &mut Sending<'_>,
+        pool: &Pool,
+    ) -> Option<(Taken, Duration)> {
         let now = delivery.now.take().unwrap_or_else(Instant::now);
         if delivery.attempts.may_have_been_read() {
             return None;
         }
-        let (Idle { connection, fd, .. }, age) = self.take(*address, delivery.stake(!body.is_empty()), now)?;
+        let stake = delivery.stake(!body.is_empty());
+        let (Idle { connection, fd, .. }, age) =
+            self.take(*address, stake, now).or_else(|| pool.take_over(*address, stake, now))?;
         delivery.awaited.0 = Some(connection);
         Some((fd, age))
     }

@@ -127,10 +127,11 @@ impl Http2 {
         Http2 { connector, limits, servers: Arc::default() }
     }
 
-    /// Closes one connection that has no streams. False if there is none.
+    /// Closes one connection whose streams have all ended. False if there is none.
     pub(super) fn close_idle(&self, address: SocketAddr) -> bool {
         let connections = self.servers.lock().get(&address).map(|server| server.connections.clone());
-        connections.into_iter().flatten().any(|connection| connection.link.close_if_idle())
+        let mut used = connections.into_iter().flatten().filter(|it| it.state.requests.load(Ordering::Relaxed) > 0);
+        used.any(|connection| connection.link.close_if_idle())
     }
 
     /// Closes the connections that have no streams. True if all connections had ended already.
@@ -155,7 +156,7 @@ impl Http2 {
             return Ok(found);
         }
         if self.limits.streams > 1 {
-            return Box::pin(self.shared_link(address, patience, tls)).await;
+            return Box::pin(self.shared_link(address, patience, tls, pool)).await;
         }
         let exclusive = self.exclusive_link(address, patience, tls);
         Box::pin(pool.unblocking(address, exclusive, Result::is_ok)).await
@@ -181,6 +182,7 @@ impl Http2 {
         address: SocketAddr,
         patience: Patience,
         tls: Option<&UpstreamTls>,
+        pool: &Pool,
     ) -> Result<(Link, Stream), SendError> {
         let began = Instant::now();
         let gate = self.servers.lock().entry(address).or_default().gate.clone();
@@ -205,7 +207,11 @@ impl Http2 {
             let greeted = tokio::select! {
                 biased;
                 greeted = greeting(&connection.link) => greeted,
-                () = self.connector.wheel.sleep(TICK) => continue,
+                () = self.connector.wheel.sleep(TICK) => {
+                    // Such a server's one connection may be another worker's.
+                    pool.siblings().any(|sibling| sibling.close_idle(address));
+                    continue;
+                }
             };
             *pending = None;
             greeted?;

@@ -14,8 +14,8 @@ pub(crate) mod private;
 mod protocol;
 pub(crate) mod received;
 mod resets;
+mod siblings;
 pub mod simple;
-pub mod warm_up;
 mod write_first;
 
 pub use connect::{CONNECT_TIMEOUT, dial};
@@ -39,7 +39,7 @@ use http1::Http1;
 use http2::Http2;
 use runtime::net::fds::Budget;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use tokio_util::either::Either;
 
 /// The connections of one worker. Clones share it.
@@ -55,6 +55,7 @@ struct Shared {
     app_http2: Http2,
     exclusive_http2: Http2,
     unverified_tls: OnceLock<private::PrivatePool>,
+    siblings: OnceLock<Box<[Weak<Shared>]>>,
 }
 
 impl Pool {
@@ -69,6 +70,7 @@ impl Pool {
             exclusive_http2: Http2::new(connector.clone(), http2::EXCLUSIVE),
             connector,
             unverified_tls: OnceLock::new(),
+            siblings: OnceLock::new(),
         };
         Pool { shared: Arc::new(shared) }
     }

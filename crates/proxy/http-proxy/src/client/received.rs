@@ -1,7 +1,8 @@
-//! An upstream's response body, in either HTTP version.
+//! An upstream's response body, in either HTTP version or from a call.
 
 use super::http1::Home;
 use super::http2::Stream;
+use crate::body::called::{Called, PodSide};
 use crate::body::{Body, BodyError};
 use crate::protocol::{h1, http2};
 use bytes::Bytes;
@@ -26,6 +27,7 @@ pub(crate) enum Source {
         upload: Option<JoinHandle<()>>,
         _stream: Stream,
     },
+    Called(Called),
 }
 
 impl Received {
@@ -35,6 +37,11 @@ impl Received {
 
     pub(super) fn http2(body: http2::Incoming, upload: Option<JoinHandle<()>>, stream: Stream) -> Received {
         Received(Source::Http2 { body, upload, _stream: stream })
+    }
+
+    #[inline]
+    pub(crate) fn called(body: Called) -> Received {
+        Received(Source::Called(body))
     }
 
     /// Returns the connection to its pool after the body's end.
@@ -51,6 +58,7 @@ impl Received {
                 }
             }
             Source::Http2 { .. } => {}
+            Source::Called(body) => body.end(),
         }
     }
 
@@ -59,6 +67,7 @@ impl Received {
         match &mut self.0 {
             Source::Http1 { body, .. } => body.splice(bytes_max),
             Source::Http2 { .. } => None,
+            Source::Called(body) => body.splice(bytes_max),
         }
     }
 
@@ -68,6 +77,7 @@ impl Received {
         match &self.0 {
             Source::Http1 { body, .. } => body.is_sending(),
             Source::Http2 { upload, .. } => upload.as_ref().is_some_and(|upload| !upload.is_finished()),
+            Source::Called(body) => body.is_sending(),
         }
     }
 
@@ -77,28 +87,41 @@ impl Received {
             Source::Http1 { body, .. } => body.poll_sent(cx),
             Source::Http2 { upload: Some(upload), .. } => Pin::new(upload).poll(cx).map(drop),
             Source::Http2 { upload: None, .. } => Poll::Ready(()),
+            Source::Called(body) => body.poll_sent(cx),
         }
     }
 
     /// Ends the exchange, although the request's body has not been sent.
     pub(crate) fn give_up(self) {
-        if let Source::Http2 { upload: Some(upload), .. } = &self.0 {
-            upload.abort();
+        match self.0 {
+            Source::Http2 { upload: Some(upload), .. } => upload.abort(),
+            Source::Called(body) => body.end(),
+            Source::Http1 { .. } | Source::Http2 { .. } => {}
         }
     }
 
     /// Keeps the request body moving while the response is not read. Over HTTP/2, a task of its own does that.
     pub(crate) fn send_request_body(&mut self, cx: &mut Context<'_>) {
-        if let Source::Http1 { body, .. } = &mut self.0 {
-            body.send_request_body(cx);
+        match &mut self.0 {
+            Source::Http1 { body, .. } => body.send_request_body(cx),
+            Source::Http2 { .. } => {}
+            Source::Called(body) => body.send_request_body(cx),
+        }
+    }
+
+    /// Called instead of a read while the client is blocked. A called sidecar has no task of its own to notice that.
+    pub(crate) fn poll_blocked(&mut self, cx: &mut Context<'_>) {
+        if let Source::Called(body) = &mut self.0 {
+            body.poll_blocked(cx);
         }
     }
 
     /// The raw connection, if the response has switched protocols.
-    pub fn take_upgraded(&mut self) -> Option<h1::Upgraded> {
+    pub fn take_upgraded(&mut self) -> Option<PodSide> {
         match &mut self.0 {
-            Source::Http1 { body, .. } => body.take_upgraded(),
+            Source::Http1 { body, .. } => Some(PodSide { socket: body.take_upgraded()?, sidecar: None }),
             Source::Http2 { .. } => None,
+            Source::Called(body) => body.take_upgraded(),
         }
     }
 }
@@ -112,6 +135,7 @@ impl HttpBody for Received {
         match &mut self.get_mut().0 {
             Source::Http1 { body, .. } => Pin::new(body).poll_frame(cx).map_err(BodyError::from),
             Source::Http2 { body, .. } => Pin::new(body).poll_frame(cx).map_err(BodyError::from),
+            Source::Called(body) => body.poll_frame(cx),
         }
     }
 
@@ -120,6 +144,7 @@ impl HttpBody for Received {
         match &self.0 {
             Source::Http1 { body, .. } => body.is_end_stream(),
             Source::Http2 { body, .. } => body.is_end_stream(),
+            Source::Called(body) => body.is_end_stream(),
         }
     }
 
@@ -128,6 +153,7 @@ impl HttpBody for Received {
         match &self.0 {
             Source::Http1 { body, .. } => body.size_hint(),
             Source::Http2 { body, .. } => body.size_hint(),
+            Source::Called(body) => body.size_hint(),
         }
     }
 }

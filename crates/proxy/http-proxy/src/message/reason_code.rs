@@ -550,8 +550,7 @@ reason_codes! {
     /// `host.docker.internal` or `host.containers.internal`. If the service has guards, it also refuses a browser's
     /// request from another origin.
     ///
-    /// A pod's lease port refuses the same, and every request with `Origin`. A local pod's sidecar accepts only
-    /// Zeroscale's own requests.
+    /// A pod's lease port refuses the same, and every request with `Origin`.
     ///
     /// Retry: no
     ///

@@ -3,7 +3,6 @@
 use super::fields::Fields;
 use super::name::Name;
 use http::{HeaderName, HeaderValue};
-use ring::rand::{SystemRandom, generate};
 use std::str::FromStr;
 use std::sync::Arc;
 
@@ -15,12 +14,6 @@ pub const SECRET: HeaderName = HeaderName::from_static("x-zeroscale-secret");
 pub struct Secret(Arc<HeaderValue>);
 
 impl Secret {
-    /// `None` if the system has no random numbers.
-    pub fn random() -> Option<Secret> {
-        let bytes: [u8; 16] = generate(&SystemRandom::new()).ok()?.expose();
-        format!("{:032x}", u128::from_be_bytes(bytes)).parse().ok()
-    }
-
     /// As the value of [`SECRET`].
     pub fn value(&self) -> &HeaderValue {
         &self.0

@@ -128,7 +128,7 @@ impl Trust {
         Trust { peers: Ranges::nobody(), proxies: Ranges::nobody() }
     }
 
-    /// Trusts loopback, for a sidecar inside `zeroscale`.
+    /// Trusts the peers on this machine.
     pub fn loopback() -> Trust {
         Trust { peers: Ranges::loopback(), proxies: Ranges::loopback() }
     }

@@ -2,6 +2,7 @@
 //! connections wait on it.
 
 use parking_lot::Mutex;
+use std::ops::Deref;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Waker;
 
@@ -69,13 +70,13 @@ impl WakerSet {
 }
 
 /// One task's registration. The task must keep the same waker.
-pub(crate) struct Registration<'o> {
-    among: &'o WakerSet,
+pub(crate) struct Registration<S: Deref<Target = WakerSet>> {
+    among: S,
     slot: Option<u32>,
 }
 
-impl Registration<'_> {
-    pub(crate) fn new(among: &WakerSet) -> Registration<'_> {
+impl<S: Deref<Target = WakerSet>> Registration<S> {
+    pub(crate) fn new(among: S) -> Registration<S> {
         Registration { among, slot: None }
     }
 
@@ -88,7 +89,7 @@ impl Registration<'_> {
     }
 }
 
-impl Drop for Registration<'_> {
+impl<S: Deref<Target = WakerSet>> Drop for Registration<S> {
     fn drop(&mut self) {
         if let Some(at) = self.slot {
             self.among.leave(at);
@@ -126,7 +127,7 @@ mod tests {
         let woken = Arc::<Woken>::default();
         let all = WakerSet::default();
         let waker = Waker::from(woken.clone());
-        let mut waiting: Vec<Registration<'_>> = (0..100).map(|_| Registration::new(&all)).collect();
+        let mut waiting: Vec<Registration<&WakerSet>> = (0..100).map(|_| Registration::new(&all)).collect();
         for _ in 0..2 {
             assert!(waiting.iter_mut().all(|one| one.waits(&waker)));
         }

@@ -131,11 +131,15 @@ impl Downstream {
         Some(Duration::from_millis(self.timeouts[index].load(Ordering::Relaxed).into())).filter(|span| !span.is_zero())
     }
 
+    /// Stands for the client of a request that this process makes itself.
+    pub(crate) fn own(worker: Worker) -> Arc<Downstream> {
+        Arc::new(Downstream::new(SocketAddr::from(([127, 0, 0, 1], 0)), None, worker, false, false))
+    }
+
     /// A dummy for tests.
     #[cfg(test)]
     pub(crate) fn anybody() -> Arc<Downstream> {
-        let worker = Worker::here(&runtime::shutdown::Shutdown::new(), runtime::net::fds::Budget::unlimited());
-        Arc::new(Downstream::new(SocketAddr::from(([127, 0, 0, 1], 1)), None, worker, false, false))
+        Downstream::own(Worker::here(&runtime::shutdown::Shutdown::new(), runtime::net::fds::Budget::unlimited()))
     }
 
     /// Counts a request until the guard is dropped.

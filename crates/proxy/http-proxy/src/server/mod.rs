@@ -2,6 +2,7 @@
 
 pub mod abandoned;
 pub(crate) mod blocked_write;
+pub mod callee;
 pub mod client_timeouts;
 pub(crate) mod close;
 pub mod downstream;

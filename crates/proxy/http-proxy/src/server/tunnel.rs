@@ -2,6 +2,7 @@
 //! close.
 
 use crate::body::Guard;
+use crate::body::called::{PodSide, SidecarTunnel};
 use crate::body::quiet::OpenStream;
 use crate::message::fields::Fields;
 use crate::message::headers;
@@ -23,7 +24,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -34,6 +35,20 @@ pub struct Limits {
     pub life: Option<Duration>,
     /// The longest time without a byte in either direction.
     pub idle: Option<Duration>,
+}
+
+impl Limits {
+    fn shorter(self, other: Limits) -> Limits {
+        let shorter = |a: Option<Duration>, b| a.into_iter().chain(b).min();
+        Limits { life: shorter(self.life, other.life), idle: shorter(self.idle, other.idle) }
+    }
+}
+
+/// The client's side of an upgraded connection.
+pub enum ClientSide {
+    Connection(OnUpgrade),
+    /// An activator in this process has the connection, and relays for both proxies.
+    Caller(oneshot::Sender<PodSide>),
 }
 
 /// How an upgraded connection is relayed.
@@ -77,33 +92,63 @@ pub(crate) fn check_upgrade(offered: Option<&[u8]>, response: &Fields) -> Result
 
 /// Runs the tunnel as a task of `tunnels`. A drain ends it, for a WebSocket with a close frame; a stop drops it.
 pub fn open_tunnel(
-    (client, pod): (OnUpgrade, Upgraded),
-    options: TunnelOptions,
+    (client, PodSide { socket: pod, sidecar }): (ClientSide, PodSide),
+    mut options: TunnelOptions,
     worker: &Worker,
     tunnels: &Shutdown,
     guard: Guard,
 ) {
-    let wheel = worker.wheel().clone();
-    let over = tunnels.clone();
+    let client = match client {
+        ClientSide::Connection(client) => client,
+        ClientSide::Caller(caller) => {
+            let guard = Box::new((guard, tunnels.token()));
+            let sidecar = SidecarTunnel { limits: options.limits, tunnels: tunnels.clone(), guard };
+            let _ = caller.send(PodSide { socket: pod, sidecar: Some(Box::new(sidecar)) });
+            return;
+        }
+    };
+    let mut over = Owners { own: tunnels.clone(), sidecar: None };
     // Both connections have been counted only up to the upgrade.
-    let guard = Box::new((guard, worker.fds().take(2)));
+    let mut guard: Guard = Box::new((guard, worker.fds().take(2)));
+    if let Some(sidecar) = sidecar {
+        options.limits = options.limits.shorter(sidecar.limits);
+        over.sidecar = Some(Box::new(sidecar.tunnels));
+        // The sidecar's slot is free before the activator's, so that the next request is not handed back.
+        guard = Box::new((sidecar.guard, guard));
+    }
+    let wheel = worker.wheel().clone();
     if options.is_websocket {
         let draining = over.clone();
         let timed_out = CancellationToken::new();
         let expired = timed_out.clone().cancelled_owned();
         let leave = async move {
-            tokio::select! { () = draining.draining() => {}, () = expired => {} }
+            tokio::select! { () = draining.any(Shutdown::draining) => {}, () = expired => {} }
         };
         let pod = GracefulClose::new(pod, Box::pin(when_woken(leave)));
         worker.spawn(tunnels.track(async move {
             let relayed = relay(client, pod, options, wheel, guard, Some(timed_out));
-            tokio::select! { biased; () = when_woken(over.stopping()) => {}, () = relayed => {} }
+            tokio::select! { biased; () = when_woken(over.any(Shutdown::stopping)) => {}, () = relayed => {} }
         }));
     } else {
         worker.spawn(tunnels.track(async move {
             let relayed = relay(client, pod, options, wheel, guard, None);
-            tokio::select! { biased; () = when_woken(over.draining()) => {}, () = relayed => {} }
+            tokio::select! { biased; () = when_woken(over.any(Shutdown::draining)) => {}, () = relayed => {} }
         }));
+    }
+}
+
+/// The proxies whose shutdown ends a tunnel.
+#[derive(Clone)]
+struct Owners {
+    own: Shutdown,
+    sidecar: Option<Box<Shutdown>>,
+}
+
+impl Owners {
+    /// Completes when either reaches this stage.
+    async fn any<'a, F: Future<Output = ()>>(&'a self, stage: impl Fn(&'a Shutdown) -> F) {
+        let Some(sidecar) = &self.sidecar else { return stage(&self.own).await };
+        tokio::select! { () = stage(&self.own) => {}, () = Box::pin(stage(sidecar)) => {} }
     }
 }
 

@@ -81,6 +81,14 @@ impl Worker {
         self.shared.runtime.spawn(task);
     }
 
+    /// Runs a task on the worker's thread. Dropping the result cancels it.
+    pub(crate) fn run<T: Send + 'static>(
+        &self,
+        task: impl Future<Output = T> + Send + 'static,
+    ) -> AbortOnDropHandle<T> {
+        AbortOnDropHandle::new(self.shared.runtime.spawn(task))
+    }
+
     /// Counts a connection that the worker serves, until the guard is dropped.
     pub(crate) fn count_connection(&self) -> ConnectionCount {
         self.shared.connections.fetch_add(1, Ordering::Relaxed);
@@ -134,6 +142,11 @@ impl Workers {
         Ok(Workers { all: all.into() })
     }
 
+    /// Keeps one worker's idle connections from blocking another's new ones, at an app that serves few at a time.
+    pub fn join_pools(&self) {
+        Pool::join(&Vec::from_iter(self.all.iter().map(Worker::pool)));
+    }
+
     /// Only the current runtime.
     pub fn only(worker: Worker) -> Workers {
         Workers { all: Arc::from([worker]) }
@@ -147,7 +160,7 @@ impl Workers {
     /// Runs `task` on the first worker's thread. Dropping the future cancels it. It is spawned even
     /// on that thread, or each of its wake-ups would also poll whatever else the caller waits for.
     pub(crate) async fn run_on_first(&self, task: impl Future<Output = ()> + Send + 'static) {
-        if let Err(error) = AbortOnDropHandle::new(self.all[0].shared.runtime.spawn(task)).await
+        if let Err(error) = self.all[0].run(task).await
             && let Ok(panic) = error.try_into_panic()
         {
             std::panic::resume_unwind(panic);

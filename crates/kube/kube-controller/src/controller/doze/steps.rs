@@ -4,7 +4,7 @@ use super::annotations;
 use super::plan::{self, Goal, Lowering, Step};
 use http::Request;
 use http_proxy::client::simple::{SimpleClient, read_body};
-use http_proxy::client::warm_up::WarmUp;
+use http_proxy::warm_up::{Target, WarmUp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind, Patch};
@@ -215,17 +215,16 @@ impl Steps<'_> {
             paths.push(self.readiness_path(fresh, app_port)?);
         }
         let host = format!("{}.{}.svc", route.service, scaled.name.namespace);
-        let mut warm_up =
-            WarmUp { address: SocketAddr::new(*self.pod.ips.first()?, app_port), host, secret: None, paths };
+        let ip = *self.pod.ips.first()?;
+        let mut target = Target::Address(SocketAddr::new(ip, app_port), None);
         // The warm-up goes through the sidecar only if that has a secret. A sidecar without one would count the
         // warm-up as traffic, and so wake the service.
         if let Some(sidecar) = self.pod.sidecar_for(&route.port.target_port)
             && let Some(Ok(secret)) = sidecar.secret.as_deref().map(str::parse)
         {
-            warm_up.address.set_port(sidecar.port);
-            warm_up.secret = Some(secret);
+            target = Target::Address(SocketAddr::new(ip, sidecar.port), Some(secret));
         }
-        Some(warm_up)
+        Some(WarmUp { target, host, paths })
     }
 
     /// Returns the path of the HTTP readiness probe on the app's port.

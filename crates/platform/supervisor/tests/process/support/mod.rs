@@ -1,6 +1,7 @@
 //! A platform with real processes, and ways to wait for what it does.
 
 pub(crate) mod apps;
+mod sidecar;
 mod spec;
 
 use model::moment::Moment;
@@ -183,9 +184,9 @@ impl Harness {
     }
 }
 
-/// Runs fake sidecars, which use the app's address and log when they open and close.
+/// Runs fake sidecars, which log when they open and close.
 async fn run_sidecars(mut requests: mpsc::Receiver<SidecarRequest>, log: Log) {
-    while let Some(SidecarRequest { upstream: app, reply, .. }) = requests.recv().await {
+    while let Some(SidecarRequest { upstream: app, readiness, reply, .. }) = requests.recv().await {
         let shutdown = CancellationToken::new();
         let (closed, ended) = oneshot::channel();
         let token = shutdown.clone();
@@ -196,7 +197,7 @@ async fn run_sidecars(mut requests: mpsc::Receiver<SidecarRequest>, log: Log) {
             log.lock().unwrap().push(format!("sidecar: {} closed", app.port()));
             let _ = closed.send(());
         });
-        let _ = reply.send(Ok(RunningSidecar { address: app, shutdown, ended }));
+        let _ = reply.send(Ok(RunningSidecar { callee: sidecar::probing(app, readiness), shutdown, ended }));
     }
 }
 

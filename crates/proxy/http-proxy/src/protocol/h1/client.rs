@@ -101,6 +101,12 @@ where
         Connection(Box::new(Wire { socket, inbox, out, writing: Writing::Open, is_strict: false, blocked, feed, hold }))
     }
 
+    /// Moves an idle connection to the current runtime. One under TLS is closed instead.
+    pub(crate) fn moved_here(self) -> Option<Connection<B>> {
+        let Socket::Plain(socket) = self.0.socket else { return None };
+        socket.into_std().and_then(TcpStream::from_std).ok().map(Connection::new)
+    }
+
     pub(crate) fn set_strict(&mut self, is_strict: bool) {
         self.0.is_strict = is_strict;
     }

@@ -162,7 +162,7 @@ fn connection<S: PortService>(
 
 /// Advances a connection's stage, on shutdown, at a dismissal and at the idle timeout.
 struct Ending<'c> {
-    registration: Registration<'c>,
+    registration: Registration<&'c WakerSet>,
     /// How many of the port's dismissals this connection has seen or come after.
     dismissals: u32,
     idle: Option<Box<IdleTimer>>,

@@ -62,8 +62,7 @@ pub trait PortService: Send + Sync + 'static {
         ClientTimeouts::OFF
     }
 
-    /// True if its connections draw on the process's memory limit. A sidecar's do not, because
-    /// inside `zeroscale` they carry requests that have been admitted already.
+    /// True if its connections draw on the process's memory limit.
     fn charges_connections(&self) -> bool {
         false
     }

@@ -1,13 +1,17 @@
 //! The requests that bring a dozing app's working set back into memory.
 
-use super::simple::SimpleClient;
+use crate::client::simple::SimpleClient;
 use crate::message::headers::KUBELET_PROBE;
+use crate::message::request::RequestHead;
 use crate::message::secret::{SECRET, Secret};
-use http::header::{ACCEPT, USER_AGENT};
-use http::{HeaderValue, Request};
+use crate::server::callee::Callee;
+use http::header::{ACCEPT, HOST, USER_AGENT};
+use http::request::Builder;
+use http::{HeaderValue, Request, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use std::io;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
@@ -21,14 +25,19 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// The rest of a larger body is not read.
 const BODY_BYTES_MAX: usize = 16 << 20;
 
-/// Where the requests go.
 #[derive(Clone, Debug)]
 pub struct WarmUp {
-    /// A sidecar's address, or the app's if it has none.
-    pub address: SocketAddr,
+    pub target: Target,
     pub host: String,
-    pub secret: Option<Secret>,
     pub paths: Vec<String>,
+}
+
+/// Where the requests go.
+#[derive(Clone, Debug)]
+pub enum Target {
+    /// A sidecar with its secret, or an app that has no sidecar.
+    Address(SocketAddr, Option<Secret>),
+    Callee(Arc<Callee>),
 }
 
 impl WarmUp {
@@ -56,17 +65,34 @@ impl WarmUp {
     }
 
     async fn get(self, path: String) -> io::Result<()> {
-        let mut client = SimpleClient::over(TcpStream::connect(self.address).await?, &self.host).await?;
-        let mut request = Request::get(path).header(USER_AGENT, "zeroscale-warm-up").header(ACCEPT, "*/*");
-        if let Some(secret) = &self.secret {
-            request = request.header(SECRET, secret.value());
-        }
-        let (head, body) = client.send(request.header(KUBELET_PROBE, WARM_UP)).await?.into_parts();
-        let mut body = Limited::new(body, BODY_BYTES_MAX);
-        while let Some(Ok(_)) = body.frame().await {}
-        match head.status.as_u16() {
+        let request = Request::get(path).header(USER_AGENT, "zeroscale-warm-up").header(ACCEPT, "*/*");
+        let request = request.header(KUBELET_PROBE, WARM_UP);
+        let status = match self.target {
+            Target::Address(address, secret) => send_to(address, secret, &self.host, request).await?,
+            Target::Callee(sidecar) => {
+                let (head, ()) = request.header(HOST, self.host).body(()).map_err(io::Error::other)?.into_parts();
+                sidecar.ask(RequestHead::from(&head), BODY_BYTES_MAX).await?
+            }
+        };
+        match status.as_u16() {
             200..400 => Ok(()),
             status => Err(io::Error::other(format!("status {status}"))),
         }
     }
+}
+
+async fn send_to(
+    address: SocketAddr,
+    secret: Option<Secret>,
+    host: &str,
+    mut request: Builder,
+) -> io::Result<StatusCode> {
+    let mut client = SimpleClient::over(TcpStream::connect(address).await?, host).await?;
+    if let Some(secret) = &secret {
+        request = request.header(SECRET, secret.value());
+    }
+    let (head, body) = client.send(request).await?.into_parts();
+    let mut body = Limited::new(body, BODY_BYTES_MAX);
+    while let Some(Ok(_)) = body.frame().await {}
+    Ok(head.status)
 }
