@@ -267,7 +267,7 @@ async fn concurrent_long_responses_reach_their_own_clients_despite_stalls_and_di
             // More than the kernel keeps for a client that does not read.
             let all = bytes(6_000_000, seed + 1);
             for _ in 0..10 {
-                let length = [50_000, 400_000, all.len()][rng.usize(..3)] - rng.usize(..3_000);
+                let length = [50_000, 83_000, 400_000, all.len()][rng.usize(..4)] - rng.usize(..3_000);
                 let by = rng.usize(1..length);
                 let (behavior, expected) = match rng.u8(..6) {
                     0 => (Behavior::Short(by), length - by),

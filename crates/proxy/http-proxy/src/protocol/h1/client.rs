@@ -215,7 +215,7 @@ where
 
     /// Releases the buffers before the connection goes idle.
     pub(super) fn rest(mut self) -> Connection<B> {
-        self.0.inbox.rest();
+        self.0.inbox.rest_after_response();
         self.0.out.clear();
         self
     }

@@ -147,10 +147,16 @@ impl Inbox {
         }
     }
 
-    /// Between messages: the next begins with a small read.
+    /// Between requests: the next begins with a small read.
     pub(super) fn rest(&mut self) {
         self.release();
         self.class = 0;
+    }
+
+    /// Between responses. After one that has filled a small buffer, the next may come in a single read.
+    pub(super) fn rest_after_response(&mut self) {
+        self.release();
+        self.class = self.class.min(1);
     }
 }
 

@@ -29,6 +29,8 @@ pub(crate) const BUFFERS_LENT: usize = 16;
 
 /// The least remaining body worth splicing. Below it, copying is cheaper than the extra calls.
 pub(crate) const SPLICED_BYTES_MIN: u64 = 32 << 10;
+/// The longest body that two reads and one write pass on, and that is never spliced.
+pub(crate) const GATHERED_BYTES_MAX: u64 = (BUFFER_BYTES[0] + BUFFER_BYTES[1]) as u64;
 /// Bytes that are spliced at a time: as many as are read before a write.
 pub(crate) const SPLICED_BYTES_MAX: usize = 2 * BUFFER_BYTES[2];
 

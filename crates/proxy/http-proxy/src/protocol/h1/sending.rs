@@ -3,7 +3,7 @@
 use super::buffers;
 use super::encode::Encoder;
 use super::feed::{Fed, Feed};
-use super::limits::BUFFER_BYTES;
+use super::limits::{BUFFER_BYTES, GATHERED_BYTES_MAX};
 use super::link::{Link, Stage};
 use super::response::{self, Plan, RequestTraits};
 use super::server::Handler;
@@ -98,7 +98,7 @@ impl<B: Body<Data = Bytes, Error: Display> + Unpin> Sending<B> {
             }
             let fed = match feed.worth_splicing() {
                 _ if self.has_failed => Ok(Fed::Whole),
-                Some(left) if self.withheld.is_none() && matches!(link.state().socket, Some(Socket::Plain(_))) => {
+                Some(left) if may_splice(self.plan, self.withheld, link) => {
                     splice::<H>(feed, left, &mut self.out, link, cx)
                 }
                 _ => feed.poll(&mut self.out, cx, |_| {}),
@@ -142,6 +142,11 @@ impl<B: Body<Data = Bytes, Error: Display> + Unpin> Sending<B> {
             }
         }
     }
+}
+
+fn may_splice(plan: Plan, withheld: Option<usize>, link: &Link) -> bool {
+    let is_long = matches!(plan.encoder, Encoder::Length(length) if length > GATHERED_BYTES_MAX);
+    is_long && withheld.is_none() && matches!(link.state().socket, Some(Socket::Plain(_)))
 }
 
 /// Moves the next part of a long body: from socket to socket if all before it is written, and otherwise into `out`.
