@@ -1,7 +1,7 @@
-//! Checks the proxies' instructions per request against `bench/counts.json`.
+//! Checks the proxies' instructions and cache lines per request against `bench/counts.json`.
 //! Exits with 1 if one is over budget or cannot be counted, 64 on a usage error.
 
-use extended::counts::{Budget, TOLERANCE, Verdict, WORKLOADS, count};
+use extended::counts::{Budget, Counts, TOLERANCE, Verdict, WORKLOADS, count};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -59,26 +59,31 @@ async fn run(Options { agree, only, programs }: &Options) -> anyhow::Result<()> 
     std::fs::create_dir_all(profiles)?;
     let mut budget = Budget::read()?;
     let mut exceeded = Vec::new();
-    println!("{:<24} {:>12} {:>8}", "workload", "instructions", "budget");
+    println!("{:<30} {:>8} {:>8}", "workload", "count", "budget");
     for workload in WORKLOADS.iter().filter(|workload| only.is_empty() || only.iter().any(|name| name == workload.name))
     {
-        let mut counted = count(workload, programs, profiles).await?;
-        for _ in 0..RECOUNTS {
-            if budget.check(workload.name, counted) == Verdict::Exceeded {
-                counted = counted.min(count(workload, programs, profiles).await?);
+        let names = [workload.name.to_owned(), format!("{}.lines", workload.name)];
+        let mut lowest = [u64::MAX; 2];
+        for _ in 0..=RECOUNTS {
+            let Counts { instructions, lines } = count(workload, programs, profiles).await?;
+            lowest = [lowest[0].min(instructions), lowest[1].min(lines)];
+            if names.iter().zip(lowest).all(|(name, counted)| budget.check(name, counted) != Verdict::Exceeded) {
+                break;
             }
         }
-        let allowed = budget.get(workload.name).map_or_else(|| "none".to_owned(), |budget| budget.to_string());
-        let remark = match budget.check(workload.name, counted) {
-            Verdict::Kept => "",
-            Verdict::Undercut => "lower the budget with --agree",
-            Verdict::Exceeded => {
-                exceeded.push(workload.name);
-                "OVER BUDGET"
-            }
-        };
-        println!("{:<24} {counted:>12} {allowed:>8}  {remark}", workload.name);
-        budget.set(workload.name, counted);
+        for (name, counted) in names.into_iter().zip(lowest) {
+            let allowed = budget.get(&name).map_or_else(|| "none".to_owned(), |budget| budget.to_string());
+            let remark = match budget.check(&name, counted) {
+                Verdict::Kept => "",
+                Verdict::Undercut => "lower the budget with --agree",
+                Verdict::Exceeded => {
+                    exceeded.push(name.clone());
+                    "OVER BUDGET"
+                }
+            };
+            println!("{name:<30} {counted:>8} {allowed:>8}  {remark}");
+            budget.set(&name, counted);
+        }
     }
     if *agree {
         return budget.write();

@@ -1,4 +1,4 @@
-//! The instruction budgets in `bench/counts.json`.
+//! The budgets in `bench/counts.json`.
 
 use ::tests::support::repository;
 use anyhow::Context;
@@ -9,7 +9,7 @@ use std::path::PathBuf;
 /// of wake-ups move it a little.
 pub const TOLERANCE: f64 = 0.03;
 
-/// Instructions per request by workload.
+/// The instructions of each workload, and its cache lines under `NAME.lines`.
 pub struct Budget {
     file: PathBuf,
     counts: BTreeMap<String, u64>,

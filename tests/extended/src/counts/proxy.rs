@@ -52,6 +52,7 @@ impl Proxy {
         let address = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
         let mut command = Command::new("valgrind");
         command.args(["--tool=callgrind", "--instr-atstart=no", &format!("--callgrind-out-file={}", stem.display())]);
+        command.args(["--dump-instr=yes", "--compress-pos=no", "--compress-strings=no"]);
         command.args(PERIODIC.map(|function| format!("--toggle-collect={function}")));
         // This option comes last, because each toggle turns it off.
         command.arg("--collect-atstart=yes");
@@ -164,15 +165,13 @@ fn configure_activator(command: &mut Command, port: u16, file: &Path) {
 }
 
 impl Running {
-    /// Counts the instructions that the proxy executes during `work`. Call it once.
-    pub(super) async fn count(&self, work: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<u64> {
+    /// Returns callgrind's profile of what the proxy executes during `work`. Call it once.
+    pub(super) async fn profile(&self, work: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<String> {
         self.control("--instr=on").await?;
         work.await?;
         self.control("--instr=off").await?;
         self.control("--dump").await?;
-        let profile = std::fs::read_to_string(&self.profile).context("reading callgrind's profile")?;
-        let total = profile.lines().find_map(|line| line.strip_prefix("totals: ")?.trim().parse().ok());
-        total.context("callgrind's profile has no total")
+        std::fs::read_to_string(&self.profile).context("reading callgrind's profile")
     }
 
     async fn control(&self, option: &str) -> anyhow::Result<()> {
