@@ -33,6 +33,8 @@ pub(crate) type Measure = (&'static str, &'static str);
 pub(crate) const CPU_SATURATED: Measure = ("CPU per request, saturated", "us");
 /// The same at a rate that is the same for all.
 pub(crate) const CPU_OFFERED: Measure = ("CPU per request, equal rate", "us");
+/// The same at a fixed rate, with all proxies at once.
+pub(crate) const CPU_PACED: Measure = ("CPU per request, paced", "us");
 /// The same with as many requests as oha can send.
 pub(crate) const CPU_OHA: Measure = ("CPU per request, oha", "us");
 /// The part of it outside the kernel.

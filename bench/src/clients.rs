@@ -49,7 +49,7 @@ pub(crate) struct Work {
     pub(crate) connections: usize,
     /// Of each connection (HTTP/2).
     pub(crate) streams: usize,
-    /// Our own client does not adapt to them.
+    /// Our own client adapts only to the routes.
     pub(crate) features: Features,
 }
 
@@ -107,7 +107,7 @@ impl Work {
             streams: self.streams,
             pace,
             time,
-            hosts: 0,
+            hosts: if self.features.ingress { self.features.routes } else { 0 },
             each_once: false,
         };
         Client::own(self.protocol, &plan)
@@ -179,7 +179,7 @@ impl Work {
     }
 
     fn url(&self, to: SocketAddr) -> String {
-        format!("{}://{to}{}", self.features.scheme(), self.request.path)
+        format!("{}://{to}{}", self.features.scheme(), self.request.target())
     }
 
     pub(crate) fn h2load(&self, to: SocketAddr, time: Duration, folder: &Path) -> anyhow::Result<Client> {
@@ -231,10 +231,17 @@ impl Client {
 
     /// With several clients the latencies are meaningless, because they include the others' turns.
     pub(crate) fn run_in_turns(clients: Vec<Client>) -> Vec<anyhow::Result<Outcome>> {
+        Client::run_all(clients, turns::run)
+    }
+
+    pub(crate) fn run_all(
+        clients: Vec<Client>,
+        run: fn(Vec<Command>, Duration) -> Vec<anyhow::Result<Finished>>,
+    ) -> Vec<anyhow::Result<Outcome>> {
         let longest = clients.iter().map(|client| client.time).max().unwrap_or_default();
         let formats: Vec<Format> = clients.iter().map(|client| client.format).collect();
         let commands = clients.into_iter().map(|client| client.command).collect();
-        let results = turns::run(commands, longest + PATIENCE);
+        let results = run(commands, longest + PATIENCE);
         results.into_iter().zip(formats).map(|(finished, format)| format.read(&finished?)).collect()
     }
 }

@@ -1,9 +1,10 @@
 //! The performance goals, and their evaluation.
 
-use crate::book::{Book, CPU_OFFERED, CPU_OHA, CPU_SATURATED, Measure};
+use crate::book::{Book, CPU_OFFERED, CPU_OHA, CPU_PACED, CPU_SATURATED, Measure};
 use crate::peers::Peer;
 use crate::rows::{
-    cold_start, held, idle, idle_tls, latency, limit, memory, ordinary, overload, pair, revisions, start, syscalls,
+    cold_start, held, idle, idle_tls, latency, limit, memory, ordinary, overload, paced, pair, revisions, start,
+    syscalls,
 };
 use crate::summary::Summary;
 use serde::Serialize;
@@ -61,8 +62,8 @@ const FLOOR: &[Peer] = &[Peer::Floor];
 const NGINX: &[Peer] = &[Peer::Nginx];
 const HAPROXY: &[Peer] = &[Peer::Haproxy, Peer::OtherHaproxy];
 pub(crate) const BETTER: &[Peer] = &[Peer::Nginx, Peer::Haproxy, Peer::OtherHaproxy];
-const HAPROXY_PAIR: &[Peer] = &[Peer::HaproxyPair, Peer::OtherHaproxyPair];
-pub(crate) const BETTER_PAIR: &[Peer] = &[Peer::NginxPair, Peer::HaproxyPair, Peer::OtherHaproxyPair];
+pub(crate) const BETTER_PAIR: &[Peer] =
+    &[Peer::NginxPair, Peer::HaproxyPair, Peer::OtherHaproxyPair, Peer::MultiplexedHaproxies];
 
 /// CPU time of the sidecar: row, peers, goal.
 const CPU: &[(&str, &[Peer], f64)] = &[
@@ -162,9 +163,18 @@ pub(crate) fn all() -> Vec<Goal> {
     for (row, (measure, _), ours, against, at_most) in OTHERS.iter().copied() {
         goals.push(Goal { row, measure, ours, against, at_most });
     }
+    for load in paced::LOADS {
+        goals.push(Goal {
+            row: load.row.name,
+            measure: CPU_PACED.0,
+            ours: load.ours,
+            against: load.peers(),
+            at_most: 0.85,
+        });
+    }
     for row in pair::ROWS {
-        for ours in [Peer::Both, Peer::Local] {
-            goals.push(Goal { row: row.name, measure: CPU_SATURATED.0, ours, against: HAPROXY_PAIR, at_most: 0.85 });
+        for (ours, against) in [(Peer::Both, BETTER_PAIR), (Peer::Local, BETTER)] {
+            goals.push(Goal { row: row.name, measure: CPU_SATURATED.0, ours, against, at_most: 0.85 });
         }
     }
     let ordinary = [(ordinary::INGRESS_ROWS, Peer::Ingress, BETTER), (ordinary::PAIR_ROWS, Peer::Both, BETTER_PAIR)];

@@ -2,12 +2,12 @@
 //!
 //! | job | module |
 //! | --- | --- |
-//! | the floor proxy, the backend, the load generator: processes of their own | [`floor`], [`direct`], [`load`] |
+//! | the floor proxy, the relay, the backend, the load generator: processes of their own | [`floor`], [`relay`], [`direct`], [`load`] |
 //! | what is measured, and how each of it is started | [`peers`] |
 //! | what clients do, and how they share a round | [`clients`], [`turns`] |
 //! | what is measured of it, row by row | [`rows`] |
 //! | CPU time, memory, switches, from the kernel | [`accounts`] |
-//! | the load for the sidecar's profile-guided build | [`training`] |
+//! | the load for the profile-guided builds | [`training`] |
 //! | figures, goals, tables | [`book`], [`goals`], [`report`] |
 //!
 //! Everything runs in one network namespace of its own, so ports are free.
@@ -27,6 +27,7 @@ mod peers;
 mod poller;
 mod process;
 mod quota;
+mod relay;
 mod report;
 mod rows;
 mod sample;
@@ -65,6 +66,7 @@ fn run(arguments: &[String]) -> anyhow::Result<ExitCode> {
     let address = |text: &str| text.parse::<SocketAddr>().with_context(|| format!("no address: {text}"));
     match words[..] {
         ["floor", listen, app] => floor::run(address(listen)?, address(app)?)?,
+        ["relay", listen, app] => relay::run(address(listen)?, address(app)?)?,
         ["direct", listen] => direct::http1::run(address(listen)?)?,
         ["direct-http2", listen] => direct::http2::run(address(listen)?)?,
         ["app", journal, port] => sample::App::run(journal.as_ref(), port.parse()?)?,
@@ -77,8 +79,10 @@ fn run(arguments: &[String]) -> anyhow::Result<ExitCode> {
             println!("{}", serde_json::to_string(&load::http2::run(&plan)?)?);
         }
         // A container that builds the programs may make no namespace, but its ports are free.
-        ["train"] if apart::is_possible() => return apart::run(arguments),
-        ["train"] | [apart::WORD, "train"] => training::run()?,
+        ["train", ..] if apart::is_possible() => return apart::run(arguments),
+        ["train", ref programs @ ..] | [apart::WORD, "train", ref programs @ ..] => {
+            programs.iter().try_for_each(|program| training::run(program))?;
+        }
         ["needs", ..] => needs(&arguments[1..]),
         ["--help" | "-h"] => tell(HELP),
         ["--list"] => {
@@ -148,6 +152,7 @@ fn compare(options: Options) -> anyhow::Result<ExitCode> {
     tell(&text);
     if options.pages {
         report::page::update_goodput(book)?;
+        report::page::update_paced(book)?;
         report::page::update_ordinary(book)?;
     }
     if options.pages && options.only.is_empty() {

@@ -10,7 +10,7 @@ bench/compare [FLAGS]: measures the components beside their peers, on this machi
 --quick          6 short rounds, fewer peers
 --only ROW       this row; may be given several times
 --rounds N       the most rounds of a row (30); a row ends once its ratios are within 3 %
---peers A,B      only these: direct floor queue-proxy activator both ingress
+--peers A,B      only these: direct floor relay queue-proxy activator both ingress
                  zeroscale nginx haproxy knative hyper pingora
 --out FOLDER     where compare.json, .md and .svg go (target/compare)
 --pages          also update the results in docs/reference/performance.md and bench/README.md

@@ -37,6 +37,18 @@ pub(crate) fn run(commands: Vec<Command>, timeout: Duration) -> Vec<anyhow::Resu
     programs.into_iter().map(|program| program?.finish()).collect()
 }
 
+/// Like [`run`], but without turns.
+pub(crate) fn run_together(commands: Vec<Command>, timeout: Duration) -> Vec<anyhow::Result<Finished>> {
+    let began = Instant::now();
+    let mut programs: Vec<_> = commands.into_iter().map(Program::start_paused).collect();
+    programs.iter().flatten().for_each(|program| program.signal(Signal::CONT));
+    for program in programs.iter_mut().flatten() {
+        program.run_until(began + timeout);
+        program.ran = began.elapsed();
+    }
+    programs.into_iter().map(|program| program?.finish()).collect()
+}
+
 struct Program {
     name: String,
     child: Child,

@@ -9,11 +9,13 @@ const COMPARE: &str = env!("CARGO_BIN_EXE_compare");
 /// How many sidecars a whole training starts, one after another.
 const SIDECARS: usize = 8;
 
+fn programs() -> PathBuf {
+    std::env::var_os("ZEROSCALE_BIN_DIR").map_or_else(|| Path::new(COMPARE).with_file_name(""), PathBuf::from)
+}
+
 /// Trains a stand-in that runs the real sidecar with these variables, and notes each exit.
 fn train(folder: &Path, variables: &str) -> Command {
-    let programs = std::env::var_os("ZEROSCALE_BIN_DIR").map(PathBuf::from);
-    let sidecar = programs.unwrap_or_else(|| Path::new(COMPARE).with_file_name("")).join("queue-proxy");
-    let sidecar = sidecar.canonicalize().expect("the sidecar is built, as by `.ci/run`");
+    let sidecar = programs().join("queue-proxy").canonicalize().expect("the sidecar is built, as by `.ci/run`");
     let script = format!(
         "#!/bin/sh\n{variables} '{}' &\ntrap 'kill $!; wait $!; echo $? >>\"$0.exits\"; exit' INT\nwait\n",
         sidecar.display()
@@ -22,7 +24,7 @@ fn train(folder: &Path, variables: &str) -> Command {
     std::fs::write(&stand_in, script).unwrap();
     std::fs::set_permissions(&stand_in, std::fs::Permissions::from_mode(0o755)).unwrap();
     let mut command = Command::new(COMPARE);
-    command.arg("train").env("ZEROSCALE_BIN_DIR", folder);
+    command.args(["train", "queue-proxy"]).env("ZEROSCALE_BIN_DIR", folder);
     command
 }
 
@@ -50,4 +52,12 @@ fn nothing_goes_on_after_the_command_is_killed() {
     // The run inside the namespaces shares the pipe, so this also waits for that run.
     let output = training.wait_with_output().unwrap();
     assert!(std::fs::read_to_string(exits).unwrap().lines().count() < SIDECARS, "{output:?}");
+}
+
+#[test]
+fn the_activator_and_zeroscale_serve_their_training() {
+    let mut training = Command::new(COMPARE);
+    let output =
+        training.args(["train", "activator", "zeroscale"]).env("ZEROSCALE_BIN_DIR", programs()).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
 }

@@ -79,6 +79,8 @@ struct Client {
     number: u64,
     partial: Vec<u8>,
     body_left: u64,
+    /// What follows that body.
+    route: Route,
     events_left: usize,
     waits: bool,
     is_websocket: bool,
@@ -97,6 +99,7 @@ impl Server {
                 number: self.made,
                 partial: Vec::new(),
                 body_left: 0,
+                route: Route::Unknown,
                 events_left: 0,
                 waits: false,
                 is_websocket: false,
@@ -141,7 +144,8 @@ impl Server {
             if client.body_left > 0 {
                 return Ok(());
             }
-            self.answer(index, Route::Bytes(0))?;
+            let route = client.route;
+            self.answer(index, route)?;
         }
         if bytes.is_empty() {
             return Ok(());
@@ -158,7 +162,6 @@ impl Server {
             client.partial = bytes.to_vec();
             return Ok(());
         };
-        let route = Route::of(request.path.ok_or(Broken)?);
         let mut body = 0;
         let mut chunked = false;
         for header in request.headers.iter() {
@@ -171,6 +174,7 @@ impl Server {
             }
             chunked |= header.name.eq_ignore_ascii_case("transfer-encoding");
         }
+        let route = Route::of(request.path.ok_or(Broken)?, body);
         let rest = &bytes[length..];
         if chunked {
             // Only ever small ones, which come with their head.
@@ -182,6 +186,7 @@ impl Server {
         }
         // Whoever sends more before the response is not served here.
         client.body_left = u64::checked_sub(body, rest.len() as u64).ok_or(Broken)?;
+        client.route = route;
         if client.body_left > 0 { Ok(()) } else { self.answer(index, route) }
     }
 

@@ -51,12 +51,14 @@ async fn connection(socket: TcpStream, body: Bytes) -> anyhow::Result<()> {
 }
 
 async fn answer(request: Request<RecvStream>, mut respond: SendResponse<Bytes>, body: Bytes) -> anyhow::Result<()> {
-    let route = Route::of(request.uri().path());
-    let mut content = request.into_body();
+    let (head, mut content) = request.into_parts();
+    let mut body_bytes = 0;
     while let Some(piece) = content.data().await {
         let taken = piece?.len();
         content.flow_control().release_capacity(taken)?;
+        body_bytes += taken as u64;
     }
+    let route = Route::of(head.uri.path_and_query().map_or("", |target| target.as_str()), body_bytes);
     let (head, grpc) = match route {
         Route::Unary(_) | Route::Stream(..) => (Response::builder().header("content-type", "application/grpc"), true),
         Route::Bytes(size) | Route::Slow(size) => (Response::builder().header("content-length", size), false),

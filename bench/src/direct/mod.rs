@@ -11,6 +11,8 @@
 //! | any, with a WebSocket handshake | a message for each message |
 //! | `/hold` | nothing, ever |
 //! | `/bench/Unary`, `/bench/Stream` (HTTP/2) | gRPC: one message of 1 KiB, or 100 of 128 B |
+//!
+//! With `?body=N`, a request whose body has another length gets 404.
 
 pub(crate) mod http1;
 pub(crate) mod http2;
@@ -19,6 +21,8 @@ use std::time::Duration;
 
 /// How long `/5ms` takes.
 pub(crate) const WORK: Duration = Duration::from_millis(5);
+
+pub(crate) const BODY_QUERY: &str = "?body=";
 
 pub(crate) const EVENTS: usize = 20;
 pub(crate) const EVENT: &str = "data: {\"choices\":[{\"index\":0,\"delta\":{\"content\":\" token\"}}]}\n\n";
@@ -43,7 +47,11 @@ pub(crate) enum Route {
 }
 
 impl Route {
-    pub(crate) fn of(path: &str) -> Route {
+    pub(crate) fn of(target: &str, body_bytes: u64) -> Route {
+        let path = match target.split_once(BODY_QUERY) {
+            Some((path, length)) if length.parse() == Ok(body_bytes) => path,
+            _ => target,
+        };
         match path {
             "/" | "/0" | "/sink" => Route::Bytes(0),
             "/1k" => Route::Bytes(1 << 10),

@@ -87,7 +87,7 @@ pub(crate) fn bytes(host: &str, request: &Request) -> Vec<u8> {
         return websocket::FROM_CLIENT.clone();
     }
     let method = if request.body.is_some() { "POST" } else { "GET" };
-    let mut head = format!("{method} {} HTTP/1.1\r\nHost: {host}\r\n", request.path);
+    let mut head = format!("{method} {} HTTP/1.1\r\nHost: {host}\r\n", request.target());
     for (name, value) in &request.headers {
         let _ = write!(head, "{name}: {value}\r\n");
     }

@@ -41,6 +41,7 @@ async fn go(plan: &Plan) -> anyhow::Result<Outcome> {
     for _ in 0..plan.connections {
         senders.push(connect(plan).await?);
     }
+    let host = if plan.hosts > 0 { "r0.example".to_owned() } else { plan.to.to_string() };
     let began = Instant::now();
     let shared = Rc::new(Shared {
         recorder: RefCell::new(Recorder::new(plan.time)?),
@@ -53,7 +54,7 @@ async fn go(plan: &Plan) -> anyhow::Result<Outcome> {
             true => message(size),
             false => Bytes::from(vec![b'x'; size]),
         }),
-        uri: format!("http://{}{}", plan.to, plan.request.path),
+        uri: format!("http://{host}{}", plan.request.target()),
     });
     for sender in &senders {
         for _ in 0..plan.streams {

@@ -43,6 +43,16 @@ pub(crate) struct Request {
     pub(crate) websocket: bool,
 }
 
+impl Request {
+    /// Names the length of a body, so that the app can refuse a request that has lost it.
+    pub(crate) fn target(&self) -> String {
+        match self.body {
+            Some(length) if !self.grpc => format!("{}{}{length}", self.path, crate::direct::BODY_QUERY),
+            _ => self.path.clone(),
+        }
+    }
+}
+
 /// When requests leave.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Pace {
@@ -146,7 +156,7 @@ impl Schedule {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{direct, floor};
+    use crate::{direct, floor, relay};
     use std::net::TcpListener;
     use std::thread;
 
@@ -187,9 +197,11 @@ mod tests {
     }
 
     #[test]
-    fn the_floor_passes_on_what_the_app_answers() {
+    fn the_floor_and_the_relay_pass_on_what_the_app_answers() {
         let (app, floor) = app_and_floor();
-        for to in [app, floor] {
+        let (front, relay) = listener();
+        thread::spawn(move || relay::serve(&front, app));
+        for to in [app, floor, relay] {
             let cases = [
                 ("/0", None, 0),
                 ("/1k", None, 1 << 10),
@@ -197,6 +209,7 @@ mod tests {
                 ("/5ms", None, 1 << 10),
                 ("/sink", Some(10 << 10), 0),
                 ("/sink", Some(3 << 20), 0),
+                ("/1k", Some(3 << 20), 1 << 10),
             ];
             for (path, body, expected) in cases {
                 let outcome = with_responses(http1::run, &plan(to, path, body, expected));
@@ -211,6 +224,17 @@ mod tests {
         let unknown = with_responses(http1::run, &plan(floor, "/unknown", None, 0));
         let another = with_responses(http1::run, &plan(floor, "/1k", None, 1 << 9));
         assert!(unknown.errors > 0 && another.errors > 0, "{unknown:?} {another:?}");
+    }
+
+    #[test]
+    fn an_upload_without_its_body_is_an_error() {
+        let (http1_app, _) = app_and_floor();
+        let (listener, http2_app) = listener();
+        thread::spawn(move || direct::http2::serve(listener));
+        let lost = |to| plan(to, "/sink?body=100", None, 0);
+        for outcome in [with_responses(http1::run, &lost(http1_app)), with_responses(http2::run, &lost(http2_app))] {
+            assert!(outcome.errors > 0, "{outcome:?}");
+        }
     }
 
     #[test]

@@ -11,6 +11,8 @@ pub(crate) struct Features {
     pub(crate) tls: bool,
     /// Clients speak HTTP/2, although the app does not.
     pub(crate) http2_clients: bool,
+    /// The next proxy gets HTTP/2, although clients and the app do not speak it. Only HAProxy has this.
+    pub(crate) http2_upstream: bool,
     /// Clients are a load balancer, whose forwarding headers count.
     pub(crate) balanced: bool,
     /// Responses are long enough to gain from splicing.
@@ -38,6 +40,7 @@ impl Features {
         ingress: false,
         tls: false,
         http2_clients: false,
+        http2_upstream: false,
         balanced: false,
         splicing: false,
         large_buffers: false,

@@ -24,7 +24,7 @@ pub(super) fn program(peer: Peer) -> Option<PathBuf> {
 }
 
 fn address(peer: Peer, offset: u16) -> SocketAddr {
-    local(9130 + 4 * index(peer) + offset)
+    local(if peer == Peer::MultiplexedHaproxies { 9140 } else { 9130 + 4 * index(peer) } + offset)
 }
 
 pub(super) fn start(peer: Peer, setup: Setup, folder: &Path) -> anyhow::Result<Running> {
@@ -34,10 +34,14 @@ pub(super) fn start(peer: Peer, setup: Setup, folder: &Path) -> anyhow::Result<R
 
 /// Two in a row, each with the limit.
 pub(super) fn pair(peer: Peer, setup: Setup, folder: &Path) -> anyhow::Result<Running> {
-    let behind = between(peer, address(peer, 3), setup.protocol.app(), setup.behind(), folder)?;
-    let mut front = between(peer, address(peer, 2), behind.address, setup, folder)?;
-    front.processes.extend(behind.processes);
-    Ok(front)
+    let mut second = setup.behind();
+    let mut first = setup;
+    if peer == Peer::MultiplexedHaproxies {
+        second.features.http2_clients = true;
+        first.features.http2_upstream = true;
+    }
+    let behind = between(peer, address(peer, 3), setup.protocol.app(), second, folder)?;
+    Ok(between(peer, address(peer, 2), behind.address, first, folder)?.in_front_of(behind))
 }
 
 fn between(peer: Peer, address: SocketAddr, app: SocketAddr, setup: Setup, folder: &Path) -> anyhow::Result<Running> {
@@ -56,6 +60,7 @@ fn between(peer: Peer, address: SocketAddr, app: SocketAddr, setup: Setup, folde
         (true, false) => " proto h2",
         (false, _) => protocol,
     };
+    let protocol = if features.http2_upstream { " proto h2" } else { protocol };
     let hosts = folder.join("hosts.map");
     std::fs::write(&hosts, (0..features.routes).map(|number| format!("r{number}.example app\n")).collect::<String>())?;
     let fields = if features.ingress { INGRESS_LOG } else { SIDECAR_LOG };

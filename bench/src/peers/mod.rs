@@ -25,6 +25,9 @@ pub(crate) enum Peer {
     /// Nothing.
     Direct,
     Floor,
+    /// Parses nothing.
+    Relay,
+    RelayPair,
     /// Ours.
     QueueProxy,
     Activator,
@@ -35,11 +38,15 @@ pub(crate) enum Peer {
     IngressBaseline,
     /// `zeroscale`: all of it in one process.
     Local,
+    /// The same with `up`, and an app for each route.
+    Up,
     Nginx,
     Haproxy,
     /// Two in a row, as the counterpart of `Both`.
     HaproxyPair,
     NginxPair,
+    /// Two HAProxies that speak HTTP/2 to each other.
+    MultiplexedHaproxies,
     /// Another version, if two are installed. The newer one is not always the faster one.
     OtherHaproxy,
     OtherHaproxyPair,
@@ -128,16 +135,20 @@ impl Peer {
         match self {
             Peer::Direct => "direct",
             Peer::Floor => "floor",
+            Peer::Relay => "relay",
+            Peer::RelayPair => "two relays",
             Peer::QueueProxy => "queue-proxy",
             Peer::Activator => "activator",
             Peer::Both => "activator + queue-proxy",
             Peer::Ingress => "ingress",
             Peer::IngressBaseline => "one route and worker",
             Peer::Local => "zeroscale",
+            Peer::Up => "zeroscale up",
             Peer::Nginx => "nginx",
             Peer::Haproxy => "HAProxy",
             Peer::HaproxyPair => "two HAProxies",
             Peer::NginxPair => "two nginxes",
+            Peer::MultiplexedHaproxies => "two HAProxies with HTTP/2",
             Peer::OtherHaproxy => "other HAProxy",
             Peer::OtherHaproxyPair => "two other HAProxies",
             Peer::NginxTuned => "nginx, tuned",
@@ -151,11 +162,13 @@ impl Peer {
     /// Its name on the command line.
     pub(crate) fn word(self) -> &'static str {
         match self {
+            Peer::RelayPair => "relay",
             Peer::Both => "both",
+            Peer::Up => "zeroscale",
             Peer::IngressBaseline => "ingress",
             Peer::NginxPair | Peer::NginxTuned => "nginx",
             Peer::Haproxy | Peer::HaproxyPair | Peer::HaproxyTuned => "haproxy",
-            Peer::OtherHaproxy | Peer::OtherHaproxyPair => "haproxy",
+            Peer::OtherHaproxy | Peer::OtherHaproxyPair | Peer::MultiplexedHaproxies => "haproxy",
             Peer::Knative => "knative",
             other => other.name(),
         }
@@ -168,13 +181,13 @@ impl Peer {
             None => Some(format!("`{name}` is not installed")),
         };
         match self {
-            Peer::Direct | Peer::Floor => None,
+            Peer::Direct | Peer::Floor | Peer::Relay | Peer::RelayPair => None,
             Peer::QueueProxy => ours::missing("queue-proxy"),
             Peer::Activator | Peer::Ingress | Peer::IngressBaseline => ours::missing("activator"),
             Peer::Both => ours::missing("queue-proxy").or_else(|| ours::missing("activator")),
-            Peer::Local => ours::missing("zeroscale"),
+            Peer::Local | Peer::Up => ours::missing("zeroscale"),
             Peer::Nginx | Peer::NginxPair | Peer::NginxTuned => installed("nginx"),
-            Peer::Haproxy | Peer::HaproxyPair | Peer::HaproxyTuned => installed("haproxy"),
+            Peer::Haproxy | Peer::HaproxyPair | Peer::HaproxyTuned | Peer::MultiplexedHaproxies => installed("haproxy"),
             Peer::OtherHaproxy | Peer::OtherHaproxyPair => {
                 haproxy::program(self).is_none().then(|| "only one `haproxy` is installed".to_owned())
             }
@@ -193,18 +206,24 @@ impl Peer {
         };
         match self {
             Peer::Nginx | Peer::NginxPair | Peer::NginxTuned => said(find("nginx"), "-v").unwrap_or_default(),
-            Peer::Haproxy | Peer::HaproxyPair | Peer::HaproxyTuned | Peer::OtherHaproxy | Peer::OtherHaproxyPair => {
-                said(haproxy::program(self), "-v").unwrap_or_default()
-            }
+            Peer::Haproxy
+            | Peer::HaproxyPair
+            | Peer::HaproxyTuned
+            | Peer::OtherHaproxy
+            | Peer::OtherHaproxyPair
+            | Peer::MultiplexedHaproxies => said(haproxy::program(self), "-v").unwrap_or_default(),
             Peer::Knative => knative::version(),
             Peer::Direct
             | Peer::Floor
+            | Peer::Relay
+            | Peer::RelayPair
             | Peer::QueueProxy
             | Peer::Activator
             | Peer::Both
             | Peer::Ingress
             | Peer::IngressBaseline
-            | Peer::Local => env!("CARGO_PKG_VERSION").to_owned(),
+            | Peer::Local
+            | Peer::Up => env!("CARGO_PKG_VERSION").to_owned(),
             Peer::Hyper | Peer::Pingora => "bench/baselines/Cargo.lock".to_owned(),
         }
     }
@@ -213,13 +232,18 @@ impl Peer {
     pub(crate) fn start(self, setup: Setup, folder: &Path) -> anyhow::Result<Running> {
         let running = match self {
             Peer::Direct => Ok(Running { peer: self, address: setup.protocol.app(), processes: Vec::new() }),
-            Peer::Floor => floor(setup, folder),
+            Peer::Floor => own(self, "floor", local(9110), setup.protocol.app(), setup, folder),
+            Peer::Relay => own(self, "relay", local(9111), setup.protocol.app(), setup, folder),
+            Peer::RelayPair => relay_pair(setup, folder),
             Peer::QueueProxy => ours::queue_proxy(setup, folder),
             Peer::Activator => ours::activator(setup, &ours::revisions(1, 1, setup), true, folder),
             Peer::Both => ours::both(setup, folder),
             Peer::Ingress | Peer::IngressBaseline => ours::ingress(self, setup, folder),
             Peer::Local => ours::all_in_one(setup, folder),
-            Peer::HaproxyPair | Peer::OtherHaproxyPair => haproxy::pair(self, setup, folder),
+            Peer::Up => ours::up(setup, folder),
+            Peer::HaproxyPair | Peer::OtherHaproxyPair | Peer::MultiplexedHaproxies => {
+                haproxy::pair(self, setup, folder)
+            }
             Peer::NginxTuned | Peer::HaproxyTuned => Err(anyhow::anyhow!("it is its row that starts it")),
             Peer::Nginx => nginx::start(setup, folder),
             Peer::NginxPair => nginx::pair(setup, folder),
@@ -249,10 +273,15 @@ impl Running {
         Ok(Running { peer, address, processes: vec![process] })
     }
 
+    fn in_front_of(mut self, behind: Running) -> Running {
+        self.processes.extend(behind.processes);
+        self
+    }
+
     /// All its processes.
     pub(crate) fn ids(&self) -> Vec<u32> {
-        if self.peer == Peer::Local {
-            // Its children are the app and the app's idle reaper.
+        if matches!(self.peer, Peer::Local | Peer::Up) {
+            // Its children are the apps and their idle reapers.
             return self.processes.iter().map(Process::id).collect();
         }
         self.processes.iter().flat_map(Process::family).collect()
@@ -269,11 +298,23 @@ impl Running {
     }
 }
 
-fn floor(setup: Setup, folder: &Path) -> anyhow::Result<Running> {
-    let address = local(9110);
+/// Starts one of this program's own proxies.
+fn own(
+    peer: Peer,
+    kind: &str,
+    at: SocketAddr,
+    app: SocketAddr,
+    setup: Setup,
+    folder: &Path,
+) -> anyhow::Result<Running> {
     let mut command = Command::new(myself()?);
-    command.args(["floor", &address.to_string(), &setup.protocol.app().to_string()]);
-    Running::of(Peer::Floor, setup, &mut command, address, folder)
+    command.args([kind, &at.to_string(), &app.to_string()]);
+    Running::of(peer, setup, &mut command, at, folder)
+}
+
+fn relay_pair(setup: Setup, folder: &Path) -> anyhow::Result<Running> {
+    let behind = own(Peer::RelayPair, "relay", local(9113), setup.protocol.app(), setup, folder)?;
+    Ok(own(Peer::RelayPair, "relay", local(9112), behind.address, setup, folder)?.in_front_of(behind))
 }
 
 /// Both apps, on that address; they end when they are dropped.

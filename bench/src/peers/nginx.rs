@@ -84,9 +84,7 @@ pub(super) fn start(setup: Setup, folder: &Path) -> anyhow::Result<Running> {
 /// Two in a row. They have no limit, because nginx cannot queue requests.
 pub(super) fn pair(setup: Setup, folder: &Path) -> anyhow::Result<Running> {
     let behind = between(Peer::NginxPair, local(9123), setup.protocol.app(), setup.behind(), folder)?;
-    let mut front = between(Peer::NginxPair, local(9122), behind.address, setup, folder)?;
-    front.processes.extend(behind.processes);
-    Ok(front)
+    Ok(between(Peer::NginxPair, local(9122), behind.address, setup, folder)?.in_front_of(behind))
 }
 
 fn between(peer: Peer, address: SocketAddr, app: SocketAddr, setup: Setup, folder: &Path) -> anyhow::Result<Running> {

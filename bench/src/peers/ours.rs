@@ -3,6 +3,7 @@
 use super::{Peer, Protocol, Running, Setup, local, sidecar_env};
 use crate::process::{CLIENTS, PROXY, Process};
 use anyhow::Context;
+use serde_json::{Value, json};
 use std::fmt::Write;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -141,6 +142,8 @@ fn activator_command(setup: Setup, snapshot: &str, port: u16, folder: &Path) -> 
         ("OBSERVABILITY_CONFIG", &setup.features.observability(ACTIVATOR_METRICS)?),
         ("ZEROSCALE_BIND", "127.0.0.1"),
         ("ZEROSCALE_AUTOSCALER", "127.0.0.1:1"),
+        ("ZEROSCALE_DRAIN_SETTLE", "100ms"),
+        ("ZEROSCALE_DRAIN_TUNNEL_TIMEOUT", "100ms"),
         ("ZEROSCALE_HTTP2_PORT", "0"),
         ("ZEROSCALE_HTTPS_PORT", "0"),
         ("ZEROSCALE_WORKERS", &setup.features.workers.unwrap_or(1).to_string()),
@@ -191,17 +194,48 @@ pub(super) fn both(setup: Setup, folder: &Path) -> anyhow::Result<Running> {
     Ok(running)
 }
 
-/// `zeroscale run`, with an app of its own on the core of the others' app.
+/// `zeroscale run`, with an app of its own.
 pub(super) fn all_in_one(setup: Setup, folder: &Path) -> anyhow::Result<Running> {
     let address = local(9195);
-    let (protocol, app) = match setup.protocol {
-        Protocol::Http1 => ("http1", "direct"),
-        Protocol::Http2 => ("h2c", "direct-http2"),
-    };
+    let mut command = zeroscale_command("run", address, setup, folder)?;
+    command.arg("--").args(app_command(setup)?);
+    Running::of(Peer::Local, setup, &mut command, address, folder)
+}
+
+/// `zeroscale up`, with an app for each route.
+pub(super) fn up(setup: Setup, folder: &Path) -> anyhow::Result<Running> {
+    let address = local(9196);
+    let app = app_command(setup)?;
+    let apps = (0..setup.features.routes)
+        .map(|n| (format!("r{n}"), json!({"command": app, "hosts": format!("r{n}.example")})));
+    let text = format!(
+        "apps: {}\ningress: {{listeners: [{}]}}\n",
+        Value::from_iter(apps),
+        listener(address.port(), setup, folder)
+    );
+    // A new folder, because `up` keeps state for its file, and watches what is written beside it.
+    let file = tempfile::tempdir_in(folder)?.keep().join("apps.yaml");
+    std::fs::write(&file, text)?;
+    let mut command = zeroscale_command("up", local(9197), setup, folder)?;
+    command.arg("--max-pods=0").arg(file);
+    Running::of(Peer::Up, setup, &mut command, address, folder)
+}
+
+fn zeroscale_command(verb: &str, address: SocketAddr, setup: Setup, folder: &Path) -> anyhow::Result<Command> {
+    let protocol = if setup.protocol == Protocol::Http2 { "h2c" } else { "http1" };
     let mut command = Command::new(binary("zeroscale").context("it is missing")?);
     command.envs([("XDG_RUNTIME_DIR", folder), ("XDG_STATE_HOME", folder)]);
-    command.args(["run", "--workers=1", "--min-scale=1", "--max-scale=1", "--app-protocol", protocol]);
+    command.args([verb, "--workers=1", "--min-scale=1", "--max-scale=1", "--app-protocol", protocol]);
     command.args([format!("--listen={address}"), format!("--container-concurrency={}", setup.limit)]);
-    command.args(["--", "taskset", "-c", &CLIENTS.to_string()]).arg(super::myself()?).args([app, "127.0.0.1:{port}"]);
-    Running::of(Peer::Local, setup, &mut command, address, folder)
+    if setup.features.balanced {
+        command.arg("--trusted-proxies=127.0.0.0/8");
+    }
+    Ok(command)
+}
+
+/// Runs an app on the core of the others' app.
+fn app_command(setup: Setup) -> anyhow::Result<Vec<String>> {
+    let kind = if setup.protocol == Protocol::Http2 { "direct-http2" } else { "direct" };
+    let program = super::myself()?.display().to_string();
+    Ok(["taskset", "-c", &CLIENTS.to_string(), &program, kind, "127.0.0.1:{port}"].map(str::to_owned).to_vec())
 }

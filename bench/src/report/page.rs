@@ -2,10 +2,10 @@
 
 use super::goodput;
 use super::table::number;
-use crate::book::{Book, CPU_SATURATED, Measure};
+use crate::book::{Book, CPU_PACED, CPU_SATURATED, Measure};
 use crate::goals::{BETTER, BETTER_PAIR, Judged, Verdict, against_best};
 use crate::peers::Peer;
-use crate::rows::{idle_tls, latency, memory};
+use crate::rows::{idle_tls, latency, memory, paced};
 use anyhow::Context;
 use std::fmt::Write;
 
@@ -53,6 +53,14 @@ pub(crate) fn update_goodput(book: &Book) -> anyhow::Result<()> {
     };
     replace("docs/reference/performance.md", "goodput", &table)?;
     Ok(std::fs::write("docs/goodput.svg", chart)?)
+}
+
+pub(crate) fn update_paced(book: &Book) -> anyhow::Result<()> {
+    let Some(table) = paced(book) else {
+        eprintln!("the table of paced loads stays as it is, because not all of its rows were measured");
+        return Ok(());
+    };
+    replace("docs/reference/performance.md", "paced", &table)
 }
 
 pub(crate) fn update_ordinary(book: &Book) -> anyhow::Result<()> {
@@ -108,12 +116,31 @@ fn ordinary(book: &Book) -> Option<String> {
     let _ = writeln!(text, "|{}", " --- |".repeat(5));
     for &(label, row, ours) in ORDINARY {
         let peers = if ours == Peer::Both { BETTER_PAIR } else { BETTER };
-        let (best, ratios) = against_best(book, row, measure, ours, peers)?;
-        let theirs = format!("{}, {}", best.name(), median(book, row, measure, best));
-        let cells = [median(book, row, measure, ours), theirs, super::ratio(ratios), super::outcome(ratios).to_owned()];
-        let _ = writeln!(text, "| {label} | {} |", cells.join(" | "));
+        let _ = writeln!(text, "| {label} | {} |", beside_best(book, row, measure, ours, peers)?);
     }
     Some(text)
+}
+
+/// Returns `None` if a row was not measured.
+fn paced(book: &Book) -> Option<String> {
+    let (measure, _unit) = CPU_PACED;
+    let mut text = String::from("| Load | A bare relay | Zeroscale | The better peer | Ratio | Zeroscale |\n");
+    let _ = writeln!(text, "|{}", " --- |".repeat(6));
+    for load in paced::LOADS {
+        let relay = median(book, load.row.name, measure, load.relay());
+        let cells = beside_best(book, load.row.name, measure, load.ours, load.peers())?;
+        let _ = writeln!(text, "| {} | {relay} | {cells} |", load.row.about);
+    }
+    Some(text)
+}
+
+/// The cells for ours, the best of `peers`, their ratio and its outcome.
+fn beside_best(book: &Book, row: &str, measure: &str, ours: Peer, peers: &[Peer]) -> Option<String> {
+    let (best, ratios) = against_best(book, row, measure, ours, peers)?;
+    let theirs = format!("{}, {}", best.name(), median(book, row, measure, best));
+    Some(
+        [median(book, row, measure, ours), theirs, super::ratio(ratios), super::outcome(ratios).to_owned()].join(" | "),
+    )
 }
 
 fn goals(book: &Book, judged: &[Judged], second_load: &[Judged]) -> String {
@@ -133,7 +160,7 @@ fn goals(book: &Book, judged: &[Judged], second_load: &[Judged]) -> String {
             other => format!(" **{}**", other.text()),
         };
         // A row of the pair has a second result, for `zeroscale run`.
-        let is_beside_pair = goal.ours == Peer::Local && goal.against.is_some();
+        let is_beside_pair = goal.ours == Peer::Local && goal.row.starts_with("pair");
         let cells = [
             if is_beside_pair { format!("{}, `run`", goal.row) } else { goal.row.to_owned() },
             goal.measure.trim_end_matches(", saturated").to_owned(),

@@ -10,6 +10,7 @@ pub(crate) mod limit;
 pub(crate) mod memory;
 pub(crate) mod ordinary;
 pub(crate) mod overload;
+pub(crate) mod paced;
 pub(crate) mod pair;
 mod production;
 pub(crate) mod revisions;
@@ -34,6 +35,7 @@ const SIDECAR_AND_ACTIVATOR: &[&str] = &["queue-proxy", "activator"];
 pub(crate) fn all() -> impl Iterator<Item = &'static Row> {
     BASIC
         .iter()
+        .chain(paced::LOADS.iter().map(|load| &load.row))
         .chain(pair::ROWS)
         .chain(ordinary::INGRESS_ROWS)
         .chain(ordinary::PAIR_ROWS)

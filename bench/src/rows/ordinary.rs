@@ -7,7 +7,7 @@ use crate::peers::{Features, Peer, Protocol, Setup};
 use crate::session::Session;
 
 const INGRESS: &[Peer] = &[Peer::Ingress, Peer::Nginx, Peer::Haproxy];
-const PAIR: &[Peer] = &[Peer::Both, Peer::NginxPair, Peer::HaproxyPair];
+const PAIR: &[Peer] = &[Peer::Both, Peer::NginxPair, Peer::HaproxyPair, Peer::MultiplexedHaproxies];
 
 const BALANCER_HEADERS: [(&str, &str); 7] = [
     ("X-Forwarded-For", "192.0.2.7, 198.51.100.4"),
@@ -76,7 +76,7 @@ fn browser(mut work: Work) -> Work {
     in_http2(work.with_headers(&BROWSER_HEADERS))
 }
 
-fn balancer(mut work: Work) -> Work {
+pub(super) fn balancer(mut work: Work) -> Work {
     work.features.balanced = true;
     let token = format!("Bearer {}", noise(TOKEN_BYTES));
     work.with_headers(&BALANCER_HEADERS).with_headers(&[("Authorization", &token)])

@@ -1,4 +1,4 @@
-//! The activator with a sidecar, and `zeroscale run`, beside two HAProxies in a row that have the same limit.
+//! The activator with a sidecar beside two HAProxies in a row, and `zeroscale run` beside one, all with the same limit.
 
 use super::Row;
 use crate::clients::Work;
@@ -59,5 +59,8 @@ fn post() -> Work {
 
 fn run(session: &mut Session, name: &'static str, limit: u32, work: &Work) -> anyhow::Result<()> {
     let setup = Setup { protocol: work.protocol, limit, ..Setup::HTTP1 };
-    super::cpu::saturate_and_offer(session, name, &[Peer::Both, Peer::Local, Peer::HaproxyPair], setup, work)
+    let mut peers = vec![Peer::Both, Peer::HaproxyPair, Peer::MultiplexedHaproxies, Peer::Local, Peer::Haproxy];
+    // nginx cannot queue requests.
+    peers.extend((limit == NO_LIMIT).then_some(Peer::Nginx));
+    super::cpu::saturate_and_offer(session, name, &peers, setup, work)
 }

@@ -6,6 +6,7 @@ use crate::clients::Client;
 use crate::load::Outcome;
 use crate::peers::{Peer, Running, Setup};
 use crate::session::Session;
+use crate::turns;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -18,6 +19,8 @@ pub(super) enum Sharing {
     Turns,
     /// For responses that last longer than a turn, and so would reach into those of the other proxies.
     OneAfterAnother,
+    /// For paced loads, which leave the processor to the others most of the time.
+    Together,
 }
 
 /// What one row measures.
@@ -43,7 +46,7 @@ impl Rounds<'_> {
         {
             let running = self.start(session, &client)?;
             let at_once = match self.sharing {
-                Sharing::Turns => running.len(),
+                Sharing::Turns | Sharing::Together => running.len(),
                 Sharing::OneAfterAnother => 1,
             };
             let seconds = if session.options.quick { at_once.div_ceil(3) } else { at_once };
@@ -76,7 +79,7 @@ impl Rounds<'_> {
         Ok(running)
     }
 
-    /// Runs a client for each proxy, in turns, and records the proxies' CPU time per completed request.
+    /// Runs a client for each proxy, and records the proxies' CPU time per completed request.
     /// Returns the outcomes that count.
     pub(super) fn measure(
         &self,
@@ -89,7 +92,10 @@ impl Rounds<'_> {
         let clients = running.iter().map(|peer| client(peer.address)).collect::<anyhow::Result<_>>()?;
         let cpu_times = || running.iter().map(|peer| CpuTime::of(&peer.ids())).collect::<Vec<_>>();
         let before = cpu_times();
-        let outcomes = Client::run_in_turns(clients);
+        let outcomes = match self.sharing {
+            Sharing::Together => Client::run_all(clients, turns::run_together),
+            Sharing::Turns | Sharing::OneAfterAnother => Client::run_in_turns(clients),
+        };
         let after = cpu_times();
         let mut counted = Vec::new();
         for (index, outcome) in outcomes.into_iter().enumerate() {
