@@ -98,13 +98,25 @@ pub(crate) struct Namespace(pub(crate) String);
 
 impl Namespace {
     pub(crate) fn new(name: &str) -> Namespace {
-        let labels = json!({"zeroscale.dev/inject": "enabled", "pod-security.kubernetes.io/enforce": "restricted"});
-        Namespace::with(name, labels)
+        Namespace::with(name, Namespace::usual_labels())
+    }
+
+    /// Its client requests CPU. Otherwise the pods that do would starve it on a busy host, and its requests time out.
+    pub(crate) fn for_load(name: &str) -> Namespace {
+        Namespace::with_client(name, Namespace::usual_labels(), json!({"resources": {"requests": {"cpu": "50m"}}}))
+    }
+
+    fn usual_labels() -> Value {
+        json!({"zeroscale.dev/inject": "enabled", "pod-security.kubernetes.io/enforce": "restricted"})
     }
 
     pub(crate) fn with(prefix: &str, labels: Value) -> Namespace {
+        Namespace::with_client(prefix, labels, json!({}))
+    }
+
+    fn with_client(prefix: &str, labels: Value, container: Value) -> Namespace {
         let namespace = Namespace::without_client(prefix, labels);
-        namespace.create("pods", &object("v1", "Pod", "client", pod_spec(json!({})))).unwrap();
+        namespace.create("pods", &object("v1", "Pod", "client", pod_spec(container))).unwrap();
         until("the client pod", || is_ready(&namespace.get("pods/client")));
         namespace
     }

@@ -75,7 +75,7 @@ fn generate(random: &mut Rng, event: Event, path: &str) -> Case {
 
 /// Returns the namespace and its pods. Without a path it is the plain twin's.
 fn start(case: &Case, path: Option<&str>) -> (Namespace, Vec<Value>) {
-    let ns = Namespace::new("clients");
+    let ns = Namespace::for_load("clients");
     if case.event == Event::DrainWithGrace {
         ns.add_claim();
     }

@@ -28,7 +28,7 @@ fn wants_more_pods(ns: &Namespace) {
 
 /// One pod, whose ledger is in scratch space.
 fn one_pod() -> Namespace {
-    let ns = Namespace::new("one-pod");
+    let ns = Namespace::for_load("one-pod");
     let app = by_rate(App::new("web").with_ledger(0)).scaled(json!({"scaling": {"minScale": 1, "target": 5000}}));
     let volumes = json!([{"name": "data", "emptyDir": {"medium": "Memory"}}]);
     ns.deploy(&app.workload(json!({"template": {"spec": {"volumes": volumes}}})));
@@ -37,7 +37,7 @@ fn one_pod() -> Namespace {
 
 /// A StatefulSet of one member, whose status is as release 0.6 leaves it. Load still adds members.
 fn store_of_0_6() -> Namespace {
-    let ns = Namespace::new("earlier");
+    let ns = Namespace::for_load("earlier");
     ns.add_volumes(10);
     let claims = App::database(&ns, 1).workload["spec"]["volumeClaimTemplates"].take();
     let spec = json!({"podManagementPolicy": "Parallel", "volumeClaimTemplates": claims, "template": {"spec": {"volumes": null}}});
@@ -51,7 +51,7 @@ fn store_of_0_6() -> Namespace {
 fn an_upgrade_from_release_removes_no_pod_and_then_adds_none_that_was_not_asked_for() {
     install_release();
     let single = one_pod();
-    let scaled_out = Namespace::new("scaled-out");
+    let scaled_out = Namespace::for_load("scaled-out");
     scaled_out.deploy(&by_rate(App::new("web")));
     let earlier = store_of_0_6();
     let asleep = Namespace::new("asleep");
