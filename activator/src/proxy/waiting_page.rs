@@ -20,6 +20,9 @@ const NAMES_MAX: usize = 5;
 const RELOAD_MILLIS: u32 = 500;
 /// The delay after a failed start. It is longer, because the request is then refused without waiting in the queue.
 const RELOAD_AFTER_FAILURE_MILLIS: u32 = 3000;
+/// While the service starts, a reload brings a new page within [`PAGE_AFTER`]. If the page is still shown this long
+/// after its reload, the request has reached the app. The response may be a download, which replaces no page.
+const PASSED_AFTER_MILLIS: u32 = 4000;
 
 /// What the page says of the service.
 struct Progress {
@@ -86,6 +89,7 @@ fn page(session: &Session, revision: &Revision, progress: &Progress) -> Response
         so_far = revision.waking_for().map(describe_elapsed).unwrap_or_default(),
         cause = escape_html(cause),
         reload_millis = reload_millis,
+        passed_millis = reload_millis + PASSED_AFTER_MILLIS,
         reload_seconds = reload_millis.div_ceil(1000),
     );
     let headers = [(CONTENT_TYPE, "text/html; charset=utf-8"), (CACHE_CONTROL, "no-store"), (RETRY_AFTER, "1")];

@@ -29,7 +29,8 @@ pub(super) fn apply(session: &mut Session, revision: &Revision, head: &RequestHe
             return Err(Box::new(static_response(session, response)));
         }
         if rules.waiting_page.is_some() && (revision.is_at_zero() || revision.is_paused()) && is_navigation(head) {
-            session.may_get_waiting_page = true;
+            // The waiting page would replace the app's page and its unsaved text, which a download does not do.
+            session.may_get_waiting_page = revision.is_paused() || !is_from_own_page(head);
         }
     }
     if revision.is_paused() { Err(Box::new(paused(session, revision))) } else { Ok(()) }
@@ -55,6 +56,17 @@ pub(super) fn is_navigation(head: &RequestHead) -> bool {
     let accepts_html = header_text(head, "accept").is_some_and(|types| types.contains("text/html"));
     // Browsers send `Sec-Fetch-Mode` only to HTTPS and localhost, so the header may be missing.
     accepts_html && header_text(head, "sec-fetch-mode").is_none_or(|mode| mode == "navigate")
+}
+
+/// Returns whether a page of the same site has led to another address. The waiting page's reload does not count.
+fn is_from_own_page(head: &RequestHead) -> bool {
+    let is_click = head.header("sec-fetch-user").is_some();
+    if is_click && header_text(head, "sec-fetch-site") == Some("same-origin") {
+        return true;
+    }
+    let referrer = header_text(head, "referer").and_then(|url| url.split_once("://"));
+    let target = referrer.and_then(|(_, rest)| rest.strip_prefix(head.host()));
+    target.is_some_and(|target| target.starts_with('/') && target != head.target())
 }
 
 fn header_text<'h>(head: &'h RequestHead, name: &str) -> Option<&'h str> {

@@ -44,12 +44,20 @@ async fn a_browser_gets_the_waiting_page_while_other_clients_are_held() {
     assert!(has_metric(&ingress, "zeroscale_activator_wakes_total", 1).await);
 
     let mut held = Vec::new();
-    for (request, headers) in
-        [("GET h/", &[][..]), ("POST h/", &[html]), ("GET h/", &[html, ("sec-fetch-mode", "cors")])]
-    {
+    for (request, headers) in [
+        ("GET h/", &[][..]),
+        ("POST h/", &[html]),
+        ("GET h/", &[html, ("sec-fetch-mode", "cors")]),
+        ("GET h/export", &[html, ("referer", "http://h/orders")]),
+        ("GET h/export", &[html, ("sec-fetch-site", "same-origin"), ("sec-fetch-user", "?1")]),
+    ] {
         held.push(send(ingress.http, &encode(request, headers)).await);
     }
-    assert_eq!(ingress.send("GET h/", &[html]).await.source(), "503 waiting_page");
+    // A link from another site, and the page's own reload.
+    for referrer in ["http://h.example/", "http://other/", "http://h/?a"] {
+        let headers = [html, ("referer", referrer), ("sec-fetch-site", "same-origin")];
+        assert_eq!(ingress.send("GET h/?a", &headers).await.source(), "503 waiting_page", "{referrer}");
+    }
     ingress.apply(&service(PAGE, &[pod(echo("r").await, 0).await])).await;
     for mut client in held {
         assert!(read_head(&mut client).await.starts_with("HTTP/1.1 200"));
