@@ -114,6 +114,8 @@ pub struct App {
     pub container_port: Option<u16>,
     /// Another revision of its service starts in its place, once its pods have drained. None start meanwhile.
     pub standby: bool,
+    /// Why it must not start. It gets no pod, and its requests are refused as after a failed start.
+    pub failure: Option<String>,
     /// The user has set no stop timeout, so a process that stops is killed only if something waits for its place.
     pub may_stop_slowly: bool,
     /// Its service's names, for an HTTP probe's `Host`.
@@ -182,6 +184,7 @@ impl App {
             fixed_port: None,
             container_port: None,
             standby: false,
+            failure: None,
             may_stop_slowly: false,
             hosts: Vec::new(),
             startup: None,

@@ -7,6 +7,7 @@ use crate::describe;
 use crate::drain::Urgency;
 use crate::history::History;
 use crate::inspect::Tree;
+use crate::release::Release;
 use model::revision::RevisionId;
 use model::service::PodName;
 use parking_lot::Mutex;
@@ -23,6 +24,7 @@ pub struct Control {
     pub(super) registry: Arc<Mutex<Registry>>,
     pub(super) limits: watch::Sender<BTreeMap<RevisionId, Limit>>,
     pub(super) called_for: watch::Sender<BTreeSet<RevisionId>>,
+    pub(super) suspended: watch::Sender<BTreeSet<Arc<str>>>,
 }
 
 /// What keeps a desired pod from starting.
@@ -89,6 +91,8 @@ pub(super) struct Registry {
     pub(super) histories: BTreeMap<RevisionId, History>,
     /// What keeps each pod from being ready, and the pod's revision.
     pub(super) obstacles: BTreeMap<PodName, (RevisionId, String)>,
+    /// The revisions whose release command runs.
+    pub(super) releasing: BTreeSet<RevisionId>,
     pub(super) environment: Vec<(OsString, OsString)>,
     /// Starts the existing containers.
     pub(super) engine: Option<mpsc::Sender<ContainerRequest>>,
@@ -120,6 +124,7 @@ pub(super) enum Command {
     Shed(RevisionId, PodName, Reply),
     Hurry(RevisionId, Urgency, Reply),
     Abort(RevisionId, Reply),
+    Release(Arc<App>, Release, Reply),
 }
 
 impl Control {
@@ -140,6 +145,10 @@ impl Control {
         own.map(process).collect()
     }
 
+    pub fn history(&self, revision: &RevisionId) -> History {
+        self.registry.lock().histories.get(revision).cloned().unwrap_or_default()
+    }
+
     /// Of the revisions that have one.
     pub fn histories(&self) -> BTreeMap<RevisionId, History> {
         self.registry.lock().histories.clone()
@@ -151,7 +160,8 @@ impl Control {
         let of_pods = registry.obstacles.values().cloned();
         let of_containers =
             registry.histories.iter().filter_map(|(id, history)| Some((id.clone(), history.obstacle.clone()?)));
-        of_pods.chain(of_containers).collect()
+        let of_releases = registry.releasing.iter().map(|id| (id.clone(), "its release command runs".to_owned()));
+        of_pods.chain(of_containers).chain(of_releases).collect()
     }
 
     /// Notes that an app has responded 503 to a request that woke it. If nothing but its port is probed, the log gets
@@ -216,6 +226,33 @@ impl Control {
     /// If the revision is unknown or the platform has stopped.
     pub async fn pause(&self, revision: &RevisionId, paused: bool) -> Result<(), String> {
         self.send(|reply| Command::Pause(revision.clone(), paused, reply)).await
+    }
+
+    /// Pauses all revisions of these services, also those that are added later, and no others. No pod of them starts
+    /// after this call.
+    pub fn suspend(&self, services: BTreeSet<Arc<str>>) {
+        self.suspended.send_if_modified(|current| std::mem::replace(current, services) != *current);
+    }
+
+    /// Runs a command for a revision. It goes on if the future is dropped.
+    ///
+    /// # Errors
+    /// Why the command has not exited with 0.
+    pub async fn release(&self, revision: &RevisionId, release: Release) -> Result<(), String> {
+        let app = self.app(revision).ok_or_else(|| format!("the revision {} was removed", revision.name))?;
+        self.registry.lock().releasing.insert(revision.clone());
+        let this = self.clone();
+        let ran = tokio::spawn(async move {
+            let outcome = this.send(|reply| Command::Release(app.clone(), release, reply)).await;
+            this.registry.lock().releasing.remove(&app.revision);
+            outcome
+        });
+        ran.await.unwrap_or_else(|error| Err(error.to_string()))
+    }
+
+    /// Whether a command of [`Control::release`] runs for this revision.
+    pub fn is_releasing(&self, revision: &RevisionId) -> bool {
+        self.registry.lock().releasing.contains(revision)
     }
 
     /// While set, the snapshots show a revision as paused, so that the activator refuses its requests, held ones too.

@@ -13,6 +13,9 @@ pub struct History {
     pub restarts: u32,
     /// The last of those, or a later kill after the stop timeout, in words.
     pub last_exit: Option<(Instant, String)>,
+    pub has_been_ready: bool,
+    /// The last process had been ready, and exited with 0, as a worker may after its job.
+    pub has_completed: bool,
     /// The last two crashes, newest first.
     crashes: [Option<Instant>; 2],
     /// When a process first became ready after the last crash.
@@ -36,6 +39,7 @@ impl History {
     }
 
     pub(super) fn became_ready(&mut self, now: Instant) {
+        self.has_been_ready = true;
         self.ready_since.get_or_insert(now);
     }
 

@@ -50,6 +50,15 @@ pub(super) struct Launched {
     _fds: Taken,
 }
 
+/// A command's standard input.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Input {
+    /// As [`crate::config::Config::keep_stdin_open`] says.
+    OfApps,
+    /// It ends at once, so that a question fails instead of waiting for ever.
+    Empty,
+}
+
 /// The readers of an app's output.
 #[derive(Default)]
 struct Readers {
@@ -66,10 +75,10 @@ const POD_FDS: u64 = 7;
 const OUTPUT_LIMIT: Duration = Duration::from_millis(100);
 
 impl Launched {
-    pub(super) async fn start(shared: &Shared, pod: &PodName, app: &App) -> io::Result<Launched> {
+    pub(super) async fn start(shared: &Shared, pod: &PodName, app: &App, input: Input) -> io::Result<Launched> {
         let _fds = take_fds(shared)?;
         let Some(container) = app.container.clone() else {
-            return Launched::start_command(shared, pod, app, _fds).await;
+            return Launched::start_command(shared, pod, app, input, _fds).await;
         };
         let (output, pipes) = Readers::open(shared, pod, app)?;
         let command = container.service.clone();
@@ -97,7 +106,13 @@ impl Launched {
     }
 
     /// Starts a process of `app` through the reaper.
-    async fn start_command(shared: &Shared, pod: &PodName, app: &App, _fds: Taken) -> io::Result<Launched> {
+    async fn start_command(
+        shared: &Shared,
+        pod: &PodName,
+        app: &App,
+        input: Input,
+        _fds: Taken,
+    ) -> io::Result<Launched> {
         if let Some(number) = app.worker_probe.as_ref().and_then(WorkerProbe::port) {
             // The owner of a socket is not always visible later, as for a database of the system.
             Port::until_unused(number, &app.form.name("app-port")).await?;
@@ -125,7 +140,7 @@ impl Launched {
             cwd: app.cwd.clone().map(Into::into),
             cgroup: cgroup.iter().flatten().next().map(|cgroup| cgroup.0.path().into()),
             soft_nofile: shared.config.reaper.soft_nofile,
-            keep_stdin_open: shared.config.keep_stdin_open,
+            keep_stdin_open: shared.config.keep_stdin_open && input == Input::OfApps,
             stop_signal: app.spec.stop_signal.number(),
             stop_limit: drain::stop_limit(app),
             member: Box::new(Member::of(app)),

@@ -35,6 +35,7 @@ mod progress;
 mod readiness;
 pub mod reaper;
 mod reconcile;
+mod release;
 mod revision;
 pub mod setup;
 pub mod stop_order;
@@ -44,6 +45,7 @@ mod workload;
 pub use backoff::Backoff;
 pub use control::PodProcess;
 pub use output::{Line, Output, Sink, Stream};
+pub use release::Release;
 
 use control::Registry;
 use parking_lot::Mutex;

@@ -9,7 +9,7 @@ use crate::drain::{self, Desired};
 use crate::exec::Exec;
 use crate::health::Watched;
 use crate::history::History;
-use crate::launch::Launched;
+use crate::launch::{Input, Launched};
 use crate::owner::{ContainerPort, Owner};
 use crate::probe::{Miss, Probe};
 use crate::progress::{self, Progress};
@@ -187,7 +187,7 @@ impl PodTask {
     /// Runs one process from start to exit. Returns true if the pod was stopped.
     async fn run_process(&mut self) -> bool {
         self.refresh_settings();
-        let mut launched = match Launched::start(&self.shared, &self.name, &self.app).await {
+        let mut launched = match Launched::start(&self.shared, &self.name, &self.app, Input::OfApps).await {
             Ok(launched) => launched,
             Err(error) => {
                 self.failed(Failure::to_start(&format!("pod {}", self.name), &error)).await;
@@ -438,6 +438,7 @@ impl PodTask {
             // That is not the app's failure, so it does not add to the backoff.
             return;
         }
+        self.note(|history| history.has_completed = was_ready && exit == Exit::Code(0));
         let command = &launched.command;
         let output_suffix = launched.output_suffix();
         let may_be_detached = exit == Exit::Code(0) && launched.process.is_run_command();

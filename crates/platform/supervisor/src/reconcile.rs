@@ -7,7 +7,7 @@ use crate::drain::{Desired, Urgency};
 use crate::names::Names;
 use crate::pod::{PodEvent, PodTask, Report};
 use crate::revision::Revision;
-use crate::{HARD_MAX_PODS, Shared, doze, needs, program};
+use crate::{HARD_MAX_PODS, Shared, doze, needs, program, release};
 use model::revision::RevisionId;
 use model::service::{Order, PodName, Snapshot};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -32,6 +32,8 @@ pub(super) struct Reconciler {
     snapshots: watch::Sender<Arc<Snapshot>>,
     limits: watch::Sender<BTreeMap<RevisionId, Limit>>,
     called_for: watch::Sender<BTreeSet<RevisionId>>,
+    /// See [`Control::suspend`].
+    suspended: watch::Receiver<BTreeSet<Arc<str>>>,
     /// Sent after the next snapshot.
     replies: Vec<Reply>,
     version: u64,
@@ -56,6 +58,7 @@ impl Reconciler {
             snapshots: watch::channel(Arc::default()).0,
             limits: control.limits.clone(),
             called_for: control.called_for.clone(),
+            suspended: control.suspended.subscribe(),
             replies: Vec::new(),
             version: 0,
             stopping: false,
@@ -81,6 +84,7 @@ impl Reconciler {
             tokio::select! {
                 biased;
                 () = shutdown.cancelled(), if !self.stopping => self.stopping = true,
+                Ok(()) = self.suspended.changed(), if !self.stopping => self.apply_suspensions(),
                 Some(report) = self.reports.recv() => {
                     let now = self.now();
                     if let PodEvent::Pinned(_) = report.event {
@@ -100,7 +104,7 @@ impl Reconciler {
                     }
                 }
                 // After the orders, so that none from before a pause takes effect after it.
-                Some(command) = commands.recv(), if !self.stopping => self.apply_command(command),
+                Some(command) = commands.recv(), if !self.stopping => self.apply_command(command, &shutdown),
             }
             self.settle();
         }
@@ -145,7 +149,15 @@ impl Reconciler {
         scaled || switched || (is_first && revision.is_waiting) || revision.is_called_for() != was_called_for
     }
 
-    fn apply_command(&mut self, command: Command) {
+    fn apply_suspensions(&mut self) {
+        let now = self.now();
+        let suspended = self.suspended.borrow();
+        for revision in self.revisions.values_mut() {
+            revision.change(now, |revision| revision.is_suspended = suspended.contains(&revision.app.spec.service));
+        }
+    }
+
+    fn apply_command(&mut self, command: Command, shutdown: &CancellationToken) {
         let now = self.now();
         match command {
             Command::Update(put, remove, reply) => {
@@ -210,6 +222,12 @@ impl Reconciler {
                     .for_each(|revision| self.hurry_blockers(revision, Urgency::Overdue));
                 self.replies.push(reply);
             }
+            Command::Release(app, release, reply) => {
+                let shared = self.shared.clone();
+                let shutdown = shutdown.clone();
+                self.tasks
+                    .spawn(async move { drop(reply.send(release::run(&shared, &app, release, &shutdown).await)) });
+            }
         }
     }
 
@@ -223,14 +241,16 @@ impl Reconciler {
             warn!(revision = %id, "doze: {obstacle}");
         }
         if let Some(revision) = self.revisions.get_mut(&id) {
-            revision.app = app;
-            revision.removed = false;
-            if revision.app.standby {
-                revision.stop(now);
-            }
+            revision.change(now, |revision| {
+                revision.app = app;
+                revision.removed = false;
+            });
         } else {
             program::warn_if_missing(&app);
-            self.revisions.insert(id, Revision::new(app, now));
+            let is_suspended = self.suspended.borrow().contains(&app.spec.service);
+            let mut revision = Revision::new(app, now);
+            revision.change(now, |revision| revision.is_suspended = is_suspended);
+            self.revisions.insert(id, revision);
         }
     }
 
@@ -274,6 +294,11 @@ impl Reconciler {
         for revision in self.revisions.values() {
             revision.signal_terminating(desired);
             if self.stopping || revision.paused {
+                revision.await_terminating();
+            }
+            if revision.is_suspended {
+                // Requests are held meanwhile, as they are for a pod that another one replaces.
+                revision.signal_terminating(Desired::Drain(self.version, Urgency::Awaited));
                 revision.await_terminating();
             }
             if revision.has_only_quiet_connections() {

@@ -40,6 +40,8 @@ pub(super) struct Revision {
     pub(super) is_resting: bool,
     /// Orders cannot start pods.
     pub(super) paused: bool,
+    /// Its service is suspended, which has the same effect.
+    pub(super) is_suspended: bool,
     /// Its requests are refused instead of held.
     pub(super) refuses: bool,
     /// Like `paused`, and the revision is dropped with its last pod.
@@ -69,7 +71,7 @@ struct Entry {
 
 impl Revision {
     pub(super) fn new(app: Arc<App>, now: Moment) -> Revision {
-        let initial = if app.standby { 0 } else { app.initial };
+        let initial = if app.standby || app.failure.is_some() { 0 } else { app.initial };
         Revision {
             ordered: initial,
             has_had_order: false,
@@ -83,6 +85,7 @@ impl Revision {
             failure_with_needs: None,
             is_resting: false,
             paused: false,
+            is_suspended: false,
             refuses: false,
             removed: false,
             doze: watch::Sender::new(false),
@@ -98,7 +101,22 @@ impl Revision {
 
     /// Whether orders can start pods.
     pub(super) fn takes_orders(&self) -> bool {
-        !(self.paused || self.removed || self.app.standby)
+        !(self.paused || self.is_suspended || self.removed || self.app.standby || self.app.failure.is_some())
+    }
+
+    /// Applies a change that may decide whether it [`Revision::takes_orders`]. It does not wait for the next order to
+    /// start again, because requests may be held for it.
+    pub(super) fn change(&mut self, now: Moment, change: impl FnOnce(&mut Revision)) {
+        let took_orders = self.takes_orders();
+        change(self);
+        if took_orders && !self.takes_orders() {
+            let last_order = self.last_order;
+            self.stop(now);
+            self.last_order = last_order;
+        } else if !took_orders && self.takes_orders() {
+            self.last_order = self.last_order.max(self.app.spec.bounds.min_scale.unsigned_abs());
+            self.want(self.desired_pods(), now);
+        }
     }
 
     pub(super) fn desired_pods(&self) -> u32 {
@@ -131,7 +149,15 @@ impl Revision {
     }
 
     pub(super) fn has_failed(&self) -> bool {
-        self.start_failure.is_some()
+        self.failure().is_some()
+    }
+
+    /// Why it does not start.
+    fn failure(&self) -> Option<(StartFailureKind, String)> {
+        match &self.app.failure {
+            Some(text) => Some((StartFailureKind::StartFailed, text.clone())),
+            None => self.start_failure.as_ref().map(|failure| (failure.kind, failure.text.to_string())),
+        }
     }
 
     pub(super) fn progress(&self) -> Progress {
@@ -140,7 +166,7 @@ impl Revision {
             needs: self.app.needs.clone(),
             has_started: self.pods.iter().any(|entry| !entry.pod.is_leaving()),
             is_ready: self.pods.iter().any(|entry| entry.pod.takes_requests()),
-            failure: self.start_failure.as_ref().map(|failure| (failure.kind, failure.text.to_string())),
+            failure: self.failure(),
         }
     }
 
@@ -381,14 +407,13 @@ impl Revision {
     /// Returns the current view, and whether it changed.
     pub(super) fn refresh_view(&mut self, now: Moment) -> (&Arc<ServiceView>, bool) {
         let previous = self.view.start_failure.as_ref();
-        let with_needs =
-            self.failure_with_needs.as_ref().map(|(kind, text)| StartFailure::after(previous, *kind, &**text, now));
+        let failure = self.failure_with_needs.clone().or_else(|| self.failure());
         // Whatever the autoscaler orders for a revision that is replaced or paused, it will not run.
         let may_run = self.takes_orders() || !self.pods.is_empty();
         let view = ServiceView {
             pods: self.pods.iter().map(|entry| entry.pod.clone()).collect(),
             path: self.path,
-            start_failure: with_needs.or_else(|| self.start_failure.clone()),
+            start_failure: failure.map(|(kind, text)| StartFailure::after(previous, kind, text, now)),
             needs: if may_run { self.app.needs.clone() } else { Arc::default() },
             is_kept_awake: self.ordered > 0 && (self.is_kept || self.is_waiting && !self.has_had_order),
             held_by: None,

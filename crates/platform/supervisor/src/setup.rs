@@ -31,6 +31,7 @@ pub fn start(mut config: Config, links: Links, shutdown: CancellationToken) -> i
         registry: Arc::default(),
         limits: watch::Sender::default(),
         called_for: watch::Sender::default(),
+        suspended: watch::Sender::default(),
     };
     let (reaper, reaper_task) = reaper::start(config.reaper.clone())?;
     let apps = std::mem::take(&mut config.apps);
