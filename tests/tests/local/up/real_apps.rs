@@ -10,13 +10,15 @@ use std::time::Duration;
 pub(super) const PATIENCE: Duration = Duration::from_secs(180);
 /// Fails on a 4xx or a 5xx, and keeps cookies as a browser does.
 const CURL: &str = "curl() { command curl --silent --show-error --fail -b cookies -c cookies \"$@\"; }";
+/// Makes curl open a WebSocket, as a page of the app would.
+const UPGRADE: &str = "-i --max-time 3 -H \"Origin: $URL\" -H 'Connection: upgrade' -H 'Upgrade: websocket' \
+    -H 'Sec-WebSocket-Version: 13' -H 'Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ=='";
 
 #[tokio::test]
 #[ignore = "needs the apps"]
 async fn code_server_keeps_its_session_and_accepts_the_editors_websocket() {
     let log_in = "curl -d password=$PASSWORD $URL/login";
-    let upgrade = "curl -i --max-time 3 -H \"Origin: $URL\" -H 'Connection: upgrade' -H 'Upgrade: websocket' \
-        -H 'Sec-WebSocket-Version: 13' -H 'Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==' \"$URL/?reconnectionToken=a\"";
+    let upgrade = format!("curl {UPGRADE} \"$URL/?reconnectionToken=a\"");
     let read = format!("curl -L $URL/ | grep -q workbench && {upgrade} | grep '101 Switching'");
     survives("code", log_in, &read).await;
 }
@@ -62,6 +64,26 @@ async fn jupyter_keeps_a_file() {
         curl -X PUT -d '{{"type": "file", "format": "text", "content": "first note"}}' {file}"#
     );
     survives("lab", &write, &format!("curl {file} | grep 'first note'")).await;
+}
+
+#[tokio::test]
+#[ignore = "needs the apps"]
+async fn node_red_keeps_a_flow_and_serves_the_webhook_that_wakes_it() {
+    let write = r#"curl -H 'Content-Type: application/json' $URL/flow -d '{"label": "hook", "nodes": [
+        {"id": "in", "type": "http in", "url": "/hook", "method": "post", "wires": [["out"]]},
+        {"id": "out", "type": "http response"}]}'
+        curl --retry 9 --retry-all-errors -d a=b $URL/hook"#;
+    survives("flows", write, "curl -d note=first $URL/hook | grep first").await;
+}
+
+#[tokio::test]
+#[ignore = "needs the apps"]
+async fn marimo_accepts_the_editors_websocket() {
+    let read = format!(
+        "curl -L -o /dev/null \"$URL/?access_token=only-for-this-test\"
+        curl {UPGRADE} \"$URL/ws?session_id=s_$RANDOM&file=__new__a\" | grep -a '101 Switching'"
+    );
+    survives("notebooks", "echo only-for-this-test > marimo-password", &read).await;
 }
 
 /// `write` and `read` are scripts. `read` fails unless it finds what `write` has stored.
