@@ -7,7 +7,7 @@
 //! | the pods' memory | [`memory`] |
 //! | gauges computed at scrape time | [`gauges`] |
 //! | the same metrics on a TCP port | [`metrics_port`] |
-//! | logs, and waking, stopping and restarting a service | [`services`] |
+//! | logs, and waking, stopping and deploying a service | [`services`] |
 //!
 //! Its other routes are those of [`admin`].
 
@@ -19,7 +19,6 @@ pub(crate) mod metrics_port;
 pub(crate) mod report;
 mod services;
 
-use crate::instance::actions::Actions;
 use anyhow::Context;
 use autoscaler::Autoscaler;
 use autoscaler::diagnostics::admin::{self, Page, Reports};
@@ -33,6 +32,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 pub(crate) use report::Source;
 use runtime::net::accept;
 use runtime::shutdown::Shutdown;
+pub(crate) use services::Services;
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -57,7 +57,7 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 /// A socket that is bound but not yet served.
 pub(crate) struct Listener {
     socket: Socket,
-    actions: Option<Actions>,
+    services: Option<Services>,
 }
 
 /// The admin socket while it is served.
@@ -83,7 +83,7 @@ impl Drop for Socket {
 /// # Errors
 /// When the folder is not safe, or the socket cannot be made.
 pub(crate) fn open() -> anyhow::Result<Listener> {
-    Ok(Listener { socket: bind()?, actions: None })
+    Ok(Listener { socket: bind()?, services: None })
 }
 
 fn bind() -> anyhow::Result<Socket> {
@@ -110,15 +110,15 @@ fn clear(path: &Path) -> anyhow::Result<()> {
 
 impl Listener {
     /// Also serves the routes of [`services`].
-    pub(crate) fn with_actions(self, actions: Actions) -> Listener {
-        Listener { actions: Some(actions), ..self }
+    pub(crate) fn with_services(self, services: Services) -> Listener {
+        Listener { services: Some(services), ..self }
     }
 
     /// Serves requests until the returned handle is closed or dropped.
     pub(crate) fn serve(self, source: Source) -> Admin {
         let shutdown = Shutdown::new();
         let autoscaler = source.autoscaler().clone();
-        shutdown.spawn(serve(self.socket, Arc::new(source), self.actions, shutdown.clone()));
+        shutdown.spawn(serve(self.socket, Arc::new(source), self.services, shutdown.clone()));
         Admin { shutdown, autoscaler }
     }
 }
@@ -140,7 +140,7 @@ impl Drop for Admin {
 
 /// Opens the socket again when the commands would no longer find it. A logout removes the runtime directory, and the
 /// next login brings another.
-async fn serve(socket: Socket, source: Arc<Source>, actions: Option<Actions>, shutdown: Shutdown) {
+async fn serve(socket: Socket, source: Arc<Source>, services: Option<Services>, shutdown: Shutdown) {
     let mut socket = Some(socket);
     loop {
         let lost = async {
@@ -151,7 +151,7 @@ async fn serve(socket: Socket, source: Arc<Source>, actions: Option<Actions>, sh
         };
         let accepting = async {
             if let Some(socket) = &socket {
-                accept(&socket.listener, &source, &actions, &shutdown).await;
+                accept(&socket.listener, &source, &services, &shutdown).await;
             }
             shutdown.draining().await;
         };
@@ -165,22 +165,22 @@ async fn serve(socket: Socket, source: Arc<Source>, actions: Option<Actions>, sh
     }
 }
 
-async fn accept(listener: &UnixListener, source: &Arc<Source>, actions: &Option<Actions>, shutdown: &Shutdown) {
+async fn accept(listener: &UnixListener, source: &Arc<Source>, services: &Option<Services>, shutdown: &Shutdown) {
     let free = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     while let Ok(permit) = free.clone().acquire_owned().await
         && let Some((stream, _)) = accept::next(shutdown, || listener.accept()).await
     {
         let source = source.clone();
-        let actions = actions.clone();
+        let services = services.clone();
         let ending = shutdown.clone();
         shutdown.spawn(async move {
-            connection(stream, source, actions.as_ref(), &ending).await;
+            connection(stream, source, services.as_ref(), &ending).await;
             drop(permit);
         });
     }
 }
 
-async fn connection(stream: UnixStream, source: Arc<Source>, actions: Option<&Actions>, shutdown: &Shutdown) {
+async fn connection(stream: UnixStream, source: Arc<Source>, services: Option<&Services>, shutdown: &Shutdown) {
     let is_long = AtomicBool::new(false);
     let service = service_fn(|request: Request<Incoming>| {
         let source = source.clone();
@@ -189,8 +189,8 @@ async fn connection(stream: UnixStream, source: Arc<Source>, actions: Option<&Ac
             let uri = request.uri();
             let is_recording = request.method() == Method::GET && uri.path() == recording::PATH;
             is_long.store(is_recording || request.method() == Method::POST, Ordering::Relaxed);
-            if let Some(actions) = actions
-                && let Some(response) = services::respond(actions, request.method(), uri).await
+            if let Some(services) = services
+                && let Some(response) = services.respond(request.method(), uri).await
             {
                 return Ok(response.map(Either::Left));
             }

@@ -9,7 +9,7 @@ pub(crate) const NOTES: &str = "\
 Files for `up` are judged with the same flags, and a snapshot file as the activator reads it. Among Kubernetes objects \
 without a Knative Service, it judges Ingresses, Gateways, their routes and ScaledServices, and names the others.
 
-For Kubernetes objects, a FILE may be a folder, and - is standard input:
+A FILE may be a folder. For Kubernetes objects, - is standard input:
 
   kubectl get ingress -A -o yaml | zeroscale check -
 

@@ -14,9 +14,8 @@ const ENTRIES_MAX: usize = 100_000;
 
 /// `None` for files that are meant for `up`.
 pub(crate) fn check(paths: &[PathBuf], redirects_to_https: bool) -> Option<ExitCode> {
-    // `up` takes neither standard input nor a folder.
-    let may_be_for_up = paths.iter().all(|path| path != "-" && !path.is_dir());
-    if may_be_for_up {
+    let are_files = paths.iter().all(|path| path != "-" && !path.is_dir());
+    if are_files {
         // `up` refuses what is not a regular file. Opening a FIFO would block.
         if !paths.iter().all(|path| path.is_file()) {
             return None;
@@ -43,7 +42,10 @@ pub(crate) fn check(paths: &[PathBuf], redirects_to_https: bool) -> Option<ExitC
     let Input { objects, errors, has_template, .. } = &input;
     let has_judged = objects.iter().any(is_judged);
     // `up`'s reader also names the line of an error.
-    if may_be_for_up && !has_template && (objects.iter().any(is_for_up) || !has_judged) {
+    if are_files && !has_template && (objects.iter().any(is_for_up) || !has_judged) {
+        return None;
+    }
+    if !has_judged && paths.iter().all(|path| path != "-") && paths.iter().any(|path| is_folder_for_up(path)) {
         return None;
     }
     for error in errors {
@@ -52,7 +54,7 @@ pub(crate) fn check(paths: &[PathBuf], redirects_to_https: bool) -> Option<ExitC
     if !has_judged {
         if errors.is_empty() {
             report!(
-                "there is no Ingress, Gateway, route or ScaledService; the files of `up` cannot be piped, or given as a folder"
+                "there is no Ingress, Gateway, route or ScaledService, and no app in a folder; apps cannot be piped"
             );
         }
         return Some(ExitCode::FAILURE);
@@ -136,6 +138,13 @@ fn is_for_up(object: &Value) -> bool {
         Some(version) => version.starts_with("serving.knative.dev/"),
         None => object.get("apps").or(object.get("ingress")).is_some(),
     }
+}
+
+/// Judges by the text, so that a file with a syntax error is recognized too.
+fn is_folder_for_up(path: &Path) -> bool {
+    let has_services =
+        |text: String| ["apps:", "\"apps\"", "serving.knative.dev/"].iter().any(|word| text.contains(word));
+    snapshot_file::yaml_files(path).is_ok_and(|files| files.iter().map(|file| text_of(file)).any(has_services))
 }
 
 /// Charts have a key `ingress` too, but with fields that the files of `up` do not have.

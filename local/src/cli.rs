@@ -20,7 +20,7 @@ pub(crate) enum Command {
     /// Run a command as a service that scales with load, down to zero.
     #[command(after_help = run::EXAMPLE, after_long_help = format!("{}\n\n{}", run::NOTES, run::EXAMPLE), mut_args = run::in_short_help)]
     Run(Box<run::RunFlags>),
-    /// Run the services in YAML files and Compose projects.
+    /// Run the services in YAML files, directories and Compose projects.
     #[command(after_help = up::SAMPLE, after_long_help = format!("{}\n\n{}", up::SAMPLE, up::NOTES), mut_args = up::in_short_help)]
     Up(Box<up::UpFlags>),
     /// Validate files for `up`, Kubernetes objects and snapshot files.
@@ -32,7 +32,7 @@ pub(crate) enum Command {
     Wake(crate::daily::WakeFlags),
     /// Stop a local service's pods once their requests have finished.
     Sleep(crate::daily::SleepFlags),
-    /// Replace a local service's pods, letting their requests finish.
+    /// Run a local service's release command, and replace its pods.
     Restart(crate::daily::ActionFlags),
     /// Watch a built-in app scale up from zero and back down.
     Demo(crate::demo::DemoFlags),
@@ -53,8 +53,7 @@ pub(crate) enum Command {
     /// Add the sidecar to Kubernetes manifests, as the webhook would.
     #[cfg(feature = "kube")]
     Inject(crate::inject::InjectFlags),
-    /// Wait until a ScaledService's new template starts or fails.
-    #[cfg(feature = "kube")]
+    /// Wait until a service's new version serves or fails.
     RolloutStatus(crate::rollout_status::RolloutFlags),
     /// Print a shell completion script.
     Completions {

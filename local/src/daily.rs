@@ -11,7 +11,7 @@ use input::printable;
 use std::io::{self, Write};
 use std::time::Duration;
 
-const TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
 /// How often `logs --follow` asks for new lines.
 const FOLLOW_EVERY: Duration = Duration::from_millis(100);
 /// How often an action that has not ended is asked what it waits for.
@@ -53,6 +53,9 @@ pub(crate) struct SleepFlags {
     /// Close its connections and abort its requests, held ones too, instead of waiting for them
     #[arg(short, long)]
     force: bool,
+    /// Keep it stopped and hold its requests for this long, or until `wake`; 0s ends that
+    #[arg(long = "for", value_name = "DURATION", value_parser = crate::cli::duration)]
+    duration: Option<Duration>,
 }
 
 #[derive(Debug, clap::Args)]
@@ -72,7 +75,7 @@ pub(crate) struct LogsFlags {
 }
 
 /// Accepts a name as `status` shows it, or a service's host name.
-fn name(text: &str) -> Result<String, String> {
+pub(crate) fn name(text: &str) -> Result<String, String> {
     let name = text.trim_start_matches("default/").trim_end_matches(".localhost").to_ascii_lowercase();
     let valid = !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
     if valid { Ok(name) } else { Err("a name consists of letters, digits and `-`".into()) }
@@ -86,12 +89,30 @@ fn name_or_path(text: &str) -> Result<String, String> {
     Ok(text.to_owned())
 }
 
-/// The instances that respond to `path` with 200, and their bodies. There is at least one.
-async fn find(admin: Option<&str>, path: &str, name: Option<&str>) -> anyhow::Result<Vec<(Port, bytes::Bytes)>> {
-    let ports = match admin {
+/// The admin socket that the user has named, or all local ones.
+pub(crate) fn ports(admin: Option<&str>) -> anyhow::Result<Vec<Port>> {
+    Ok(match admin {
         Some(admin) => vec![Port::parse(admin)],
         None => folder::sockets()?.into_iter().map(Port::Socket).collect(),
-    };
+    })
+}
+
+/// `ports` are those of the instances that have the service.
+pub(crate) fn only_one(ports: Vec<Port>, name: &str) -> anyhow::Result<Port> {
+    let list = Vec::from_iter(ports.iter().map(Port::to_string)).join(", ");
+    let [port] =
+        ports.try_into().map_err(|_| anyhow!("several instances have {name}; choose one with --admin: {list}"))?;
+    Ok(port)
+}
+
+/// A response's text, for a terminal.
+pub(crate) fn lines(body: &[u8]) -> String {
+    Vec::from_iter(String::from_utf8_lossy(body).trim_end().lines().map(printable)).join("\n")
+}
+
+/// The instances that respond to `path` with 200, and their bodies. There is at least one.
+async fn find(admin: Option<&str>, path: &str, name: Option<&str>) -> anyhow::Result<Vec<(Port, bytes::Bytes)>> {
+    let ports = ports(admin)?;
     let mut found = Vec::new();
     let mut running = false;
     for (reply, port) in client::get_all(ports.clone(), path, TIMEOUT).await.into_iter().zip(ports) {
@@ -134,8 +155,11 @@ pub(crate) async fn wake(flags: &WakeFlags) -> anyhow::Result<()> {
     Ok(())
 }
 
-pub(crate) async fn sleep(SleepFlags { service, force }: &SleepFlags) -> anyhow::Result<()> {
-    if *force { act(Action::ForceSleep, service, "?force").await } else { act(Action::Sleep, service, "").await }
+pub(crate) async fn sleep(SleepFlags { service, force, duration }: &SleepFlags) -> anyhow::Result<()> {
+    let time = duration.map(|time| format!("for_ms={}", time.as_millis()));
+    let options = Vec::from_iter(force.then(|| "force".to_owned()).into_iter().chain(time));
+    let query = if options.is_empty() { String::new() } else { format!("?{}", options.join("&")) };
+    act(if *force { Action::ForceSleep } else { Action::Sleep }, service, &query).await
 }
 
 pub(crate) async fn restart(flags: &ActionFlags) -> anyhow::Result<()> {
@@ -144,29 +168,27 @@ pub(crate) async fn restart(flags: &ActionFlags) -> anyhow::Result<()> {
 
 async fn act(action: Action, ActionFlags { name, admin }: &ActionFlags, query: &str) -> anyhow::Result<()> {
     let found = find(admin.as_deref(), &format!("/services/{name}"), Some(name)).await?;
-    let ports: Vec<String> = found.iter().map(|(port, _)| port.to_string()).collect();
-    ensure!(ports.len() == 1, "several instances have {name}; choose one with --admin: {}", ports.join(", "));
-    let port = &found[0].0;
+    let port = &only_one(found.into_iter().map(|(port, _)| port).collect(), name)?;
     let path = format!("/services/{name}/{}{query}", action.name());
     let response = tokio::select! {
         response = client::request(port, Method::POST, &path) => response?,
         never = tell_what_it_waits_for(action, port, name), if action != Action::ForceSleep => never,
     };
     let (status, body) = response.ok_or_else(|| anyhow!("the instance has exited"))?;
-    let text = printable(String::from_utf8_lossy(&body).trim_end());
+    let text = lines(&body);
     ensure!(status == StatusCode::OK, "cannot {} {name}: {text}", action.name());
     // The action is done, whether or not anybody reads this.
     let _ = writeln!(io::stdout(), "{text}");
     Ok(())
 }
 
-/// Reports once why the service's pods have not stopped yet.
-async fn tell_what_it_waits_for(action: Action, port: &Port, name: &str) -> ! {
+/// Reports once what keeps a command from ending.
+pub(crate) async fn tell_what_it_waits_for(action: Action, port: &Port, name: &str) -> ! {
     let path = format!("/services/{name}/drain");
     let text = loop {
         tokio::time::sleep(ASK_EVERY).await;
         if let Reply::Response(StatusCode::OK, body) = client::get(port, &path, TIMEOUT).await {
-            break printable(String::from_utf8_lossy(&body).trim_end());
+            break lines(&body);
         }
     };
     let advice = if action == Action::Sleep { "; --force does not wait" } else { "" };

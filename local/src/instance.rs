@@ -5,11 +5,13 @@ pub(crate) mod activities;
 pub(crate) mod busy_cpu;
 pub(crate) mod claim;
 pub(crate) mod demand;
+pub(crate) mod deploy;
 pub(crate) mod environment;
 pub(crate) mod flags;
 pub(crate) mod give_up;
 pub(crate) mod holds;
 pub(crate) mod logs;
+mod pause;
 pub(crate) mod rest;
 pub(crate) mod room;
 pub(crate) mod setting_flags;
@@ -22,6 +24,7 @@ use crate::settings::Settings;
 use crate::{EXIT_USAGE, admin};
 use claim::Claims;
 use flags::{InstanceFlags, LogFormat};
+use holds::{Holder, Holds};
 use model::revision::RevisionId;
 use runtime::critical;
 use runtime::net::fds::{self, Budget};
@@ -32,6 +35,7 @@ use state::State;
 use std::process::ExitCode;
 use supervisor::config::ReaperCommand;
 use tokio::net::TcpListener;
+use tokio::sync::mpsc;
 
 /// Hidden first argument by which this program becomes the reaper.
 pub(crate) const REAPER_ARGUMENT: &str = "__guard";
@@ -67,6 +71,8 @@ pub(crate) fn on_runtime<T>(future: impl Future<Output = anyhow::Result<T>>) -> 
 /// Started components, with their admin socket and saved state.
 pub(crate) struct Instance {
     pub(crate) components: Components,
+    /// Takes the commands that deploy, under `up`.
+    pub(crate) deploys: Option<mpsc::Sender<deploy::Request>>,
     socket: Option<admin::Listener>,
     metrics_port: Option<TcpListener>,
     state: State,
@@ -79,7 +85,7 @@ impl Instance {
     /// # Errors
     /// Those of [`assemble::start`], and a metrics port that cannot be opened.
     pub(crate) fn start(
-        settings: Settings,
+        mut settings: Settings,
         listeners: Vec<TcpListener>,
         ingress: Option<Ingress>,
         state: State,
@@ -91,21 +97,30 @@ impl Instance {
         let socket = admin::open().inspect_err(|error| {
             tracing::warn!(error = format!("{error:#}"), "no admin socket: `status` will not find this instance");
         });
+        let holds = Holds::saved(&state);
+        for (service, ..) in holds.iter().filter(|(_, holder, _)| matches!(holder, Holder::Sleep(_))) {
+            settings.services.iter_mut().filter(|app| app.spec.service == *service).for_each(|app| app.initial = 0);
+        }
         let components = assemble::start(settings, listeners, ingress, reaper, budget)?;
+        let actions = &components.actions;
+        holds.into_iter().for_each(|(service, holder, time)| _ = actions.holds.set(&service, holder, time));
+        actions.holds.save_to(state.clone());
+        actions.pods.suspend(actions.holds.services(true));
         state.restore_history(&components.autoscaler);
         let revisions = components.snapshots.borrow().revisions.keys().cloned().collect();
-        Ok(Instance { components, socket: socket.ok(), metrics_port, state, claims, revisions })
+        Ok(Instance { components, deploys: None, socket: socket.ok(), metrics_port, state, claims, revisions })
     }
 
     /// Serves until a signal arrives or a component fails.
     pub(crate) async fn serve(self, mut signals: Signals) -> ExitCode {
-        let Instance { components, socket, metrics_port, state, claims: _claims, revisions } = self;
+        let Instance { components, deploys, socket, metrics_port, state, claims: _claims, revisions } = self;
         components.actions.begin_asleep(&revisions);
         let source = admin::Source::new(&components, state.clone());
         if let Some(listener) = metrics_port {
             tokio::spawn(admin::metrics_port::serve(listener, source.clone(), components.control.clone()));
         }
-        let admin = socket.map(|socket| socket.with_actions(components.actions.clone()).serve(source));
+        let services = admin::Services { actions: components.actions.clone(), deploys };
+        let admin = socket.map(|socket| socket.with_services(services).serve(source));
         if components.address.port() != 0 {
             log_writer::stdout().push(format!("zeroscale: listening on http://{}\n", components.address).as_bytes());
         }

@@ -13,7 +13,7 @@
 //! | `simulate` | [`simulate`]: runs a scenario in virtual time |
 //! | `ui` | [`ui`]: serves the dashboard |
 //! | `inject` | `inject`: adds the sidecar to Kubernetes manifests |
-//! | `rollout-status` | `rollout_status`: waits for the verdict on a workload's new template |
+//! | `rollout-status` | [`rollout_status`]: waits for the outcome of a deploy |
 //! | `completions`, `man` | [`generate`] |
 //! | `__guard` | internal: the pods' parent process |
 //! | `__sample-app` | internal: the demo's app |
@@ -45,7 +45,6 @@ mod generate;
 mod inject;
 mod instance;
 mod record;
-#[cfg(feature = "kube")]
 mod rollout_status;
 mod run;
 mod settings;
@@ -100,7 +99,6 @@ fn main() -> ExitCode {
         Command::Ui(flags) => ui::main(&flags),
         #[cfg(feature = "kube")]
         Command::Inject(flags) => exit_code(inject::inject(flags)),
-        #[cfg(feature = "kube")]
         Command::RolloutStatus(flags) => exit_code(on_runtime(rollout_status::wait(&flags))),
         Command::Completions { shell } => exit_code(generate::completions(shell)),
         Command::Man { directory } => exit_code(generate::man_pages(&directory)),

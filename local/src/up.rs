@@ -1,33 +1,41 @@
-//! `zeroscale up` serves the services in some files and Compose projects, and `zeroscale check` validates them.
+//! `zeroscale up` serves the services in some files, folders and Compose projects, and `zeroscale check` validates them.
 //!
 //! | job | module |
 //! | --- | --- |
-//! | reading the files and containers | [`watch`], [`yaml`], [`manifest`], [`named_files`] |
+//! | reading the files and containers | [`watch`], [`disk`], [`yaml`], [`reader`], [`manifest`], [`named_files`] |
 //! | a Knative Service | [`knative_service`], [`template`], [`probe`], [`traffic`] |
 //! | the short form, and a container's labels | [`apps`], [`script`], [`salvage`], [`env_file`], [`containers`](mod@containers), [`flat`] |
 //! | what all forms share | [`service`], [`name`], [`annotations`], [`triggers`], [`needs`], [`urls`], [`mistakes`] |
 //! | who may reach a service | [`guards`], [`stray_guards`], [`access`] |
 //! | naming revisions and resolving their settings | [`ledger`], [`defaults`], [`revision`] |
-//! | applying an edit | [`rollout`], [`isolation`], [`running`], [`ports`] |
+//! | applying an edit | [`rollout`], [`conflicts`], [`isolation`], [`last_good`], [`ports`] |
+//! | deploying a service | [`record`], [`deploys`], [`steps`], [`placement`], [`running`] |
 
 mod access;
 mod annotations;
 mod apps;
+mod conflicts;
 mod containers;
 mod defaults;
+mod deploys;
+mod disk;
 mod env_file;
 mod flat;
 mod guards;
 mod isolation;
 mod knative_service;
+mod last_good;
 mod ledger;
 mod manifest;
 mod mistakes;
 mod name;
 mod named_files;
 mod needs;
+mod placement;
 mod ports;
 mod probe;
+mod reader;
+mod record;
 mod revision;
 mod rollout;
 mod running;
@@ -36,6 +44,7 @@ mod salvage;
 mod schema;
 mod script;
 mod service;
+mod steps;
 mod stray_guards;
 mod template;
 mod traffic;
@@ -59,7 +68,7 @@ use anyhow::Context;
 use defaults::Defaults;
 use input::printable;
 use ledger::Ledger;
-use manifest::{Edit, Manifest};
+use manifest::{Edit, Manifest, subject_of};
 use ports::Ports;
 use rollout::Rollout;
 use runtime::config::env::Env;
@@ -69,8 +78,13 @@ use std::collections::BTreeSet;
 use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::sync::Arc;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
+use watch::Vouched;
+
+/// Commands that wait for the files to be read; further ones wait in their connections.
+const REQUESTS_MAX: usize = 64;
 
 pub(crate) const SAMPLE: &str = "\
 A file such as this serves http://site.localhost:8080:
@@ -85,14 +99,14 @@ pub(crate) fn in_short_help(flag: clap::Arg) -> clap::Arg {
 
 pub(crate) const NOTES: &str = "\
 Each service answers this machine at http://NAME.localhost:PORT, and other machines at its `hosts` and its `port`.
-The files are read again when they change, and on SIGHUP.
+The files are read again when they change. SIGHUP also retries the edits that have failed.
 The flags for scaling, pods and requests are defaults, which a service's own settings override.
 
 Exit codes: 0 after SIGTERM, 1 on failure or for an invalid file, 64 for invalid usage, 130 after Ctrl-C.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct UpFlags {
-    /// YAML files with `apps` or Knative Services
+    /// YAML files with `apps` or Knative Services, or directories of them
     #[arg(required_unless_present = "projects", value_name = "FILE")]
     pub(crate) files: Vec<PathBuf>,
     #[command(flatten)]
@@ -115,8 +129,7 @@ impl UpFlags {
     #[cfg(all(test, feature = "kube"))]
     pub(crate) fn spec_of(&self, service: &str) -> model::service::ServiceSpec {
         let defaults = self.defaults();
-        let manifest = manifest::read(&self.files, &Described::default(), &defaults, false)
-            .0
+        let manifest = Edit::of(&self.files, &Described::default(), &defaults)
             .valid()
             .unwrap_or_else(|errors| panic!("{errors:?}"));
         let read = &manifest.services[service];
@@ -126,8 +139,15 @@ impl UpFlags {
     /// An instance is known by its files and projects, in any order.
     fn state(&self) -> Option<PathBuf> {
         let projects = self.compose.projects.iter().map(|project| format!("compose-{project}").into());
-        let files: BTreeSet<PathBuf> = self.files.iter().flat_map(std::path::absolute).chain(projects).collect();
+        // A shell completes a directory's name with a slash.
+        let files = self.files.iter().flat_map(std::path::absolute).map(|path| PathBuf::from_iter(path.components()));
+        let files: BTreeSet<PathBuf> = files.chain(projects).collect();
         state::place(self.instance.state_dir.as_deref(), &Vec::from_iter(files))
+    }
+
+    /// A directory may get its first file later.
+    fn has_folder(&self) -> bool {
+        self.files.iter().any(|path| path.is_dir())
     }
 
     /// Only an edit may leave nothing to do.
@@ -154,8 +174,7 @@ pub(crate) fn check(flags: &UpFlags) -> ExitCode {
             Err(error) => return fail(&[error.to_string()]),
         }
     }
-    let (edit, _) = manifest::read(&flags.files, &containers, &defaults, false);
-    let checked = edit.valid().and_then(|manifest| {
+    let checked = Edit::of(&flags.files, &containers, &defaults).valid().and_then(|manifest| {
         flags.check_not_empty(&manifest)?;
         manifest.notes.iter().for_each(|note| report!("{}", printable(note)));
         manifest.mistakes.iter().for_each(|mistake| report!("{}", printable(&mistake.text)));
@@ -216,13 +235,26 @@ pub(crate) fn main(flags: &UpFlags) -> ExitCode {
     instance::main(&flags.instance, settings, async |settings| serve(flags, settings).await)
 }
 
-/// Why `up` does not start at all: an error that belongs to no service, or nothing to serve.
-fn fatal_errors(flags: &UpFlags, edit: &Edit, awaits_engine: bool) -> Option<Vec<String>> {
+/// Why `up` does not start at all: an error that no earlier version makes up for, or nothing to serve.
+fn fatal_errors(flags: &UpFlags, edit: &Edit, recalled: &Manifest, awaits_engine: bool) -> Option<Vec<String>> {
     let errors = edit.blame.iter().flat_map(|blame| &blame.errors).chain(&edit.outages);
     let errors = Vec::from_iter(errors.cloned());
+    let is_fatal = |file: &PathBuf| {
+        let is_named = flags.files.contains(file);
+        // Without its listeners, the other files' services could be served without TLS.
+        let text = edit.reading.texts.get(&service::Source::File(file.clone()));
+        let is_vital = is_named || text.is_some_and(|text| text.contains("listeners"));
+        is_vital && !recalled.files.contains_key(file) || is_named && !file.exists()
+    };
+    if let Some(blame) = &edit.blame {
+        let mut refused = edit.manifest.files.keys().filter(|file| blame.by_subject.contains_key(&subject_of(file)));
+        if blame.is_general || refused.any(is_fatal) {
+            return Some(errors);
+        }
+    }
+    let may_serve_later = awaits_engine || flags.has_folder() || edit.blame.is_some() && !recalled.services.is_empty();
     match flags.check_not_empty(&edit.manifest) {
-        _ if edit.blame.as_ref().is_some_and(|blame| blame.is_general) => Some(errors),
-        Err(empty) if !awaits_engine => Some(if errors.is_empty() { empty } else { errors }),
+        Err(empty) if !may_serve_later => Some(if errors.is_empty() { empty } else { errors }),
         _ => None,
     }
 }
@@ -231,7 +263,11 @@ const ANOTHER_INSTANCE: &str = "another zeroscale runs these apps, and each woul
 
 async fn serve(flags: &UpFlags, mut settings: Settings) -> anyhow::Result<ExitCode> {
     let mut claims = Claims::default();
-    for file in claim::subjects(&flags.files) {
+    let subjects = claim::subjects(&flags.files);
+    if let Some(file) = subjects.iter().find(|subject| claim::overlaps_another(subject)) {
+        anyhow::bail!("{}: {ANOTHER_INSTANCE}", file.display());
+    }
+    for file in subjects {
         anyhow::ensure!(claims.add(&file).await?, "{}: {ANOTHER_INSTANCE}", file.display());
     }
     let signals = Signals::new()?.without_hangup();
@@ -252,14 +288,15 @@ async fn serve(flags: &UpFlags, mut settings: Settings) -> anyhow::Result<ExitCo
         projects = Some(Projects::open(&flags.compose).await.map_err(anyhow::Error::msg)?);
     }
     let mut files = watch::Files::new(flags.files.clone(), containers(projects.as_ref()), defaults.clone());
-    let edit = files.read().await;
+    let ledger = Ledger::load(flags.state().as_deref());
+    let recalled = Arc::new(ledger.last_good.recall(&flags.files, &defaults));
+    let edit = files.read(recalled.clone(), Vouched::All).await.edit;
     let awaits_engine = projects.as_ref().is_some_and(|projects| !projects.has_engine());
-    if let Some(errors) = fatal_errors(flags, &edit, awaits_engine) {
+    if let Some(errors) = fatal_errors(flags, &edit, &recalled, awaits_engine) {
         return Ok(fail(&errors));
     }
     let address = sockets.reserve(flags.instance.listen)?;
     let state = State::open(flags.state()).context(ANOTHER_INSTANCE)?;
-    let ledger = Ledger::load(flags.state().as_deref());
     let routes = tokio::sync::watch::Sender::default();
     let mut ingress = Ingress { routes: Routes::new(routes.subscribe(), address.ip()), settings: ingress };
     if let Some(projects) = &projects {
@@ -268,16 +305,18 @@ async fn serve(flags: &UpFlags, mut settings: Settings) -> anyhow::Result<ExitCo
     let mut instance = Instance::start(settings, Vec::new(), Some(ingress), state.clone(), claims)?;
     instance.components.address = address;
     let ports = Ports::new(address, sockets, instance.components.fds.clone());
-    let mut rollout = Rollout::new(&instance.components, defaults, state, ledger, ports, routes);
+    let mut rollout = Rollout::new(&instance.components, defaults, state, (ledger, recalled), ports, routes);
     if let Some(projects) = projects {
         projects.serve(&instance.components.actions, rollout.bystanders());
     }
-    if let Err(errors) = rollout.apply(edit).await {
+    if let Err(errors) = rollout.start(edit, flags.has_folder()).await {
         instance.components.stop().await;
         return Ok(fail(&errors));
     }
-    let (edits, edited) = mpsc::channel(1);
-    critical::spawn("file watcher", files.follow(instance.components.overview.subscribe(), hangup, edits));
-    critical::spawn("rollout", rollout.run(edited));
+    let (changes, changed) = mpsc::channel(1);
+    let (requests, asked) = mpsc::channel(REQUESTS_MAX);
+    instance.deploys = Some(requests);
+    critical::spawn("file watcher", files.follow(rollout.in_force(), hangup, asked, changes));
+    critical::spawn("rollout", rollout.run(changed));
     Ok(instance.serve(signals).await)
 }

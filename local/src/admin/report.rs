@@ -122,7 +122,8 @@ impl Source {
                 restarts: history.restarts,
                 last_exit: last_exit(&history),
                 obstacle: obstacles.remove(&report.status.revision),
-                awake_for_seconds: self.holds.left(&report.status.service).map(|time| time.as_secs_f64()),
+                awake_for_seconds: self.holds.awake_for(&report.status.service).map(|time| time.as_secs_f64()),
+                asleep_for_seconds: self.holds.asleep_for(&report.status.service).map(|(time, _)| time.as_secs_f64()),
                 ..Revision::new(report, traffic)
             };
             revision.advice = self.advice_on(&revision);

@@ -30,7 +30,7 @@ const POKE_EVERY: Duration = Duration::from_millis(500);
 /// The activator reports a request up to a second after its end, which would wake the revision again.
 const LAST_REPORT: Duration = Duration::from_millis(1200);
 /// How often a revision that is being put to sleep is checked for new requests.
-const CHECK_EVERY: Duration = Duration::from_millis(20);
+pub(super) const CHECK_EVERY: Duration = Duration::from_millis(20);
 /// The time that a forced sleep gives WebSockets for their closing handshake.
 const FORCE_AFTER: Duration = Duration::from_secs(1);
 /// The default of `wake --for`, for a worker and in a cluster.
@@ -47,8 +47,6 @@ pub(crate) enum Action {
 }
 
 impl Action {
-    pub(crate) const ALL: [Action; 3] = [Action::Wake, Action::Sleep, Action::Restart];
-
     pub(crate) fn name(self) -> &'static str {
         match self {
             Action::Wake => "wake",
@@ -84,8 +82,17 @@ impl Actions {
         own.iter().map(|(id, _)| *id).chain(single).cloned().collect()
     }
 
+    /// The service of [`Actions::named`].
+    pub(crate) fn service_of(&self, name: &str) -> Option<Arc<str>> {
+        Some(self.view(self.named(name).first()?).ok()?.spec.service.clone())
+    }
+
+    pub(crate) fn is_releasing(&self, name: &str) -> bool {
+        self.named(name).iter().any(|id| self.pods.is_releasing(id))
+    }
+
     /// Those of [`Actions::named`] that get requests, or will as soon as they are ready.
-    pub(super) fn serving(&self, name: &str) -> Vec<RevisionId> {
+    pub(crate) fn serving(&self, name: &str) -> Vec<RevisionId> {
         let mut revisions = self.named(name);
         if let Some(route) = self.overview.borrow().services.get(name) {
             let has_traffic =
@@ -101,12 +108,19 @@ impl Actions {
     pub(crate) fn hold(&self, name: &str, time: Option<Duration>) -> Option<Duration> {
         let app = self.pods.app(self.named(name).first()?)?;
         let time = time.or(app.worker.then_some(AWAKE_FOR))?;
-        self.holds.set(&app.spec.service, Holder::Command, time);
+        self.holds.set(&app.spec.service, Holder::Wake, time);
         Some(time)
     }
 
     /// Applies an action to [`Actions::named`] and waits for its effect. It continues if the caller leaves.
     pub(crate) async fn perform(&self, action: Action, name: &str) -> Result<(), String> {
+        // Nothing may start before a new service's release command has passed.
+        while action == Action::Wake && self.serving(name).is_empty() {
+            if self.named(name).is_empty() {
+                return Err("an edit has removed it".into());
+            }
+            sleep(CHECK_EVERY).await;
+        }
         let revisions = if action == Action::Wake { self.serving(name) } else { self.named(name) };
         if action == Action::Wake {
             revisions.iter().for_each(|id| self.autoscaler.name_waker(id, "`zeroscale wake`".to_owned()));
@@ -155,8 +169,20 @@ impl Actions {
         tokio::spawn(async move { this.each(action, vec![revision]).await });
     }
 
-    /// What keeps the terminating pods of [`Actions::named`] from stopping, in words; `None` if nothing does.
-    pub(crate) fn drain_waits_for(&self, name: &str) -> Option<String> {
+    /// What a command for [`Actions::named`] may wait for, in words; `None` if nothing is in its way.
+    pub(crate) fn waits_for(&self, name: &str) -> Option<String> {
+        if self.is_releasing(name) {
+            return Some("waiting for the release command to end".to_owned());
+        }
+        let has_pods = self.named(name).iter().flat_map(|id| self.view(id)).any(|view| !view.pods.is_empty());
+        match self.holds.asleep_for(&self.service_of(name)?) {
+            Some((_, named)) if !has_pods => Some(format!("waiting for the end of `zeroscale sleep {named} --for`")),
+            _ => self.drain_waits_for(name),
+        }
+    }
+
+    /// What keeps the terminating pods of [`Actions::named`] from stopping.
+    fn drain_waits_for(&self, name: &str) -> Option<String> {
         let now = clock::now();
         let mut requests = 0;
         let mut endless = 0;
@@ -210,7 +236,7 @@ impl Actions {
         false
     }
 
-    fn is_worker(&self, id: &RevisionId) -> bool {
+    pub(super) fn is_worker(&self, id: &RevisionId) -> bool {
         self.pods.app(id).is_some_and(|app| app.worker)
     }
 
@@ -316,7 +342,7 @@ impl Actions {
 }
 
 /// Closes the WebSockets of a revision's terminating pods, and then aborts their requests.
-async fn end_drain(pods: Control, id: RevisionId) -> Result<(), String> {
+pub(super) async fn end_drain(pods: Control, id: RevisionId) -> Result<(), String> {
     pods.hurry(&id, Urgency::Blocking).await?;
     sleep(FORCE_AFTER).await;
     pods.hurry(&id, Urgency::Overdue).await

@@ -5,6 +5,7 @@
 
 use super::state::stable_hash;
 use anyhow::Context;
+use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::os::fd::OwnedFd;
 use std::os::linux::net::SocketAddrExt;
@@ -49,13 +50,29 @@ impl Claims {
     }
 }
 
-/// What each of these files is claimed as. Only the folder is resolved, because an edit may point a link elsewhere.
-pub(crate) fn subjects(files: &[PathBuf]) -> impl Iterator<Item = PathBuf> {
-    let subject = |file: &PathBuf| {
-        let file = std::path::absolute(file).ok()?;
+/// What each of these files and folders is claimed as. Of a file only the folder is resolved, because an edit may point
+/// a link elsewhere.
+pub(crate) fn subjects(arguments: &[PathBuf]) -> BTreeSet<PathBuf> {
+    let subject = |path: &PathBuf| {
+        if path.is_dir() {
+            return path.canonicalize().ok();
+        }
+        let file = std::path::absolute(path).ok()?;
         Some(file.parent()?.canonicalize().ok()?.join(file.file_name()?))
     };
-    std::collections::BTreeSet::from_iter(files.iter().filter_map(subject)).into_iter()
+    arguments.iter().filter_map(subject).collect()
+}
+
+/// Whether another instance has a file of this folder, or the folder that has this file.
+pub(crate) fn overlaps_another(subject: &Path) -> bool {
+    let is_claimed = |path: &Path| {
+        name("instance", path).and_then(|address| UnixDatagram::unbound()?.connect_addr(&address)).is_ok()
+    };
+    let files_in = |folder| snapshot_file::yaml_files(folder).unwrap_or_default();
+    if subject.is_dir() {
+        return files_in(subject).iter().any(|file| is_claimed(file));
+    }
+    subject.parent().is_some_and(|folder| is_claimed(folder) && files_in(folder).iter().any(|file| file == subject))
 }
 
 fn name(kind: &str, subject: &Path) -> io::Result<SocketAddr> {

@@ -6,6 +6,9 @@ use autoscaler::scaler::archive::Archive;
 use autoscaler::scaler::journal;
 use autoscaler::scaler::state::RETRY_PAUSE;
 use parking_lot::Mutex;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io;
 use std::os::unix::ffi::OsStrExt;
@@ -15,10 +18,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
-use tracing::{error, info};
+use tracing::{error, info, warn};
 
 pub(crate) const HISTORY: &str = "history.jsonl";
 pub(crate) const REVISIONS: &str = "revisions.json";
+pub(super) const HOLDS: &str = "holds.json";
 const PROFILES: &str = "profiles.json";
 /// A crash loses at most this much of the history.
 const SAVE_EVERY: Duration = Duration::from_secs(30);
@@ -30,6 +34,7 @@ pub(crate) struct State {
     folder: Option<Arc<Mutex<Folder>>>,
     /// Why the last save has failed.
     error: watch::Sender<Option<String>>,
+    turn: Arc<tokio::sync::Mutex<()>>,
 }
 
 #[derive(Debug)]
@@ -37,10 +42,15 @@ struct Folder {
     path: PathBuf,
     /// Excludes other instances.
     lock: Option<File>,
-    /// The content of [`REVISIONS`], which only `up` has.
-    revisions: Option<Vec<u8>>,
-    are_revisions_saved: bool,
+    /// What [`State::store`] was given, by file name.
+    documents: BTreeMap<&'static str, Document>,
     archive: Archive,
+}
+
+#[derive(Debug, Default)]
+struct Document {
+    content: Vec<u8>,
+    is_saved: bool,
 }
 
 /// The directory of the instance that these absolute paths identify.
@@ -64,7 +74,7 @@ impl State {
     pub(crate) fn open(path: Option<PathBuf>) -> Option<State> {
         let Some(path) = path else { return Some(State::default()) };
         let archive = Archive::new(path.join(HISTORY), path.join(PROFILES));
-        let mut folder = Folder { path, lock: None, revisions: None, are_revisions_saved: false, archive };
+        let mut folder = Folder { path, lock: None, documents: BTreeMap::new(), archive };
         let state = State::default();
         match folder.claim() {
             Err(error) if error.kind() == io::ErrorKind::ResourceBusy => return None,
@@ -98,14 +108,32 @@ impl State {
         saved.map_err(|error| self.set_error(Some(error))).is_ok()
     }
 
-    /// Content that has not changed is only kept, in case the file is lost.
-    pub(crate) async fn save_revisions(&self, content: Vec<u8>, is_changed: bool) {
+    /// Returns once the file would survive a power cut. Content that has not changed is written only if it is lost.
+    pub(crate) async fn store(&self, name: &'static str, value: &impl Serialize) {
+        let content = match serde_json::to_vec(value) {
+            Ok(content) => content,
+            Err(error) => return error!(%error, "cannot save {name}"),
+        };
+        // Saves on the blocking pool may overtake each other.
+        let _turn = self.turn.lock().await;
         self.save(move |folder| {
-            folder.revisions = Some(content);
-            folder.are_revisions_saved &= !is_changed;
-            folder.save_revisions()
+            let document = folder.documents.entry(name).or_default();
+            document.is_saved &= document.content == content;
+            document.content = content;
+            folder.save_documents()
         })
         .await;
+    }
+
+    /// What was stored under this name, or the default.
+    pub(super) fn load<T: DeserializeOwned + Default>(&self, name: &str) -> T {
+        let Some(path) = self.folder.as_ref().map(|folder| folder.lock().path.join(name)) else { return T::default() };
+        fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)).unwrap_or_else(|error| {
+            if path.exists() {
+                warn!(file = %path.display(), %error, "cannot read the saved state; starting without it");
+            }
+            T::default()
+        })
     }
 
     /// Call it before the autoscaler sees its first snapshot.
@@ -119,7 +147,7 @@ impl State {
     pub(super) async fn save_all(&self, autoscaler: &Autoscaler, is_last: bool) {
         let autoscaler = autoscaler.clone();
         let save = move |folder: &mut Folder| {
-            folder.save_revisions()?;
+            folder.save_documents()?;
             folder.archive.save(&autoscaler, is_last)
         };
         if self.save(save).await {
@@ -157,17 +185,18 @@ impl Folder {
             TryLockError::Error(error) => error,
         })?;
         self.lock = Some(lock);
-        self.are_revisions_saved = false;
+        self.documents.values_mut().for_each(|document| document.is_saved = false);
         Ok(())
     }
 
-    fn save_revisions(&mut self) -> io::Result<()> {
+    fn save_documents(&mut self) -> io::Result<()> {
         self.claim()?;
-        let path = self.path.join(REVISIONS);
-        let Some(content) = &self.revisions else { return Ok(()) };
-        if !self.are_revisions_saved || !path.exists() {
-            journal::replace(&path, |to| to.write_all(content))?;
-            self.are_revisions_saved = true;
+        for (name, document) in &mut self.documents {
+            let path = self.path.join(name);
+            if !document.is_saved || !path.exists() {
+                journal::replace(&path, |to| to.write_all(&document.content))?;
+                document.is_saved = true;
+            }
         }
         Ok(())
     }

@@ -124,7 +124,9 @@ fn add_use(rows: &mut Rows, revision: &Revision) {
     if let Some(seconds) = sleep.last_used_seconds {
         rows.add("last used", &ago(seconds));
     }
-    if let Some(seconds) = revision.awake_for_seconds {
+    if let Some(seconds) = revision.asleep_for_seconds {
+        rows.add("paused", &format!("by `zeroscale sleep`, for another {}", rough_span(seconds)));
+    } else if let Some(seconds) = revision.awake_for_seconds {
         rows.add("kept", &format!("by `zeroscale wake`, for another {}", rough_span(seconds)));
     } else if let Some(seconds) = sleep.sleeps_in_seconds {
         rows.add("sleeps in", &format!("about {}, if nothing uses it", rough_span(seconds)));

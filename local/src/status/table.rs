@@ -27,6 +27,10 @@ fn notes(instance: &Instance) -> String {
         if let Some(obstacle) = &revision.obstacle {
             let _ = writeln!(text, "note: {}: {}", revision.status.service, input::printable(obstacle));
         }
+        if let Some(left) = revision.asleep_for_seconds.map(rough_span) {
+            let service = &revision.status.service;
+            let _ = writeln!(text, "note: {service}: `zeroscale sleep` holds its requests for another {left}");
+        }
         // A service that fails now has its error above.
         if !revision.is_failing()
             && let Some(exit) = &revision.last_exit

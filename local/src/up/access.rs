@@ -33,7 +33,7 @@ pub(super) struct Reading {
     /// Of the services and listeners that could be read.
     pub(super) access: Access,
     /// A source that is missing here is empty, or could not be read.
-    pub(super) texts: BTreeMap<Source, String>,
+    pub(super) texts: BTreeMap<Source, Arc<str>>,
     /// The services that could be read, but perhaps not with all of their addresses.
     pub(super) doubted: BTreeSet<String>,
 }
@@ -77,13 +77,6 @@ impl Access {
         self
     }
 
-    /// True if the edit takes an address from a service that it does not have, as a half-written file would.
-    pub(super) fn loses_service(&self, edit: &Reading) -> bool {
-        let next = self.after(edit);
-        let mut absent = self.services.iter().filter(|(name, _)| !edit.access.services.contains_key(*name));
-        absent.any(|(name, before)| next.services.get(name) != Some(before))
-    }
-
     fn words<'a>(&self, edit: &'a Reading) -> Words<'a> {
         let of_services = edit.access.services.values().map(|service| &service.source);
         let read = BTreeSet::from_iter(of_services.chain(edit.access.listeners.values()));
@@ -124,7 +117,7 @@ impl Access {
     }
 
     /// Reads the password files again.
-    pub(super) fn update_users(&mut self, files: &mut NamedFiles) {
+    pub(super) fn update_users(&mut self, files: &mut NamedFiles<'_>) {
         for guards in self.services.values_mut().flat_map(|service| &mut service.guards) {
             *guards = guards::with_current_users(guards, files);
         }
@@ -160,7 +153,7 @@ impl Published {
 }
 
 /// The names, hosts and numbers outside the comments, in lower case.
-fn words(text: &str) -> BTreeSet<String> {
+pub(super) fn words(text: &str) -> BTreeSet<String> {
     let lines = text.lines().map(without_comment);
     let words = lines.flat_map(|line| line.split(|letter: char| !letter.is_alphanumeric() && !".-_*".contains(letter)));
     words.map(|word| word.trim_end_matches('.').to_lowercase()).collect()

@@ -11,8 +11,8 @@ use crate::settings::NAME_MAX;
 use std::path::{Path, PathBuf};
 
 /// The keys that a container's labels do not have.
-pub(super) const KEYS: [&str; 6] =
-    ["command", "directory", "environment", "environment-file", "app-port", "readiness-command"];
+pub(super) const KEYS: [&str; 7] =
+    ["command", "directory", "environment", "environment-file", "app-port", "readiness-command", "release-command"];
 /// The names that other tools have for them.
 const SYNONYMS: [(&str, &str); 11] = [
     ("containerPort", "app-port"),
@@ -46,12 +46,13 @@ pub(super) fn read(name: &str, app: &Field<'_>, folder: &Path, context: &mut Con
     let mut template = Template {
         command: command(&places.command),
         directory: places.directory.text().map_or_else(|| folder.to_owned(), |text| path(text, folder)),
+        release_command: command(&app.get("release-command")),
         env,
         fixed_port,
         ..flat::template(&own, context.defaults, one_pod)
     };
     read_probe(app, &mut template, context.dependencies.contains(name));
-    if template::is_too_large(&template.command, &template.env) {
+    if [&template.command, &template.release_command].iter().any(|line| template::is_too_large(line, &template.env)) {
         app.error("its command and environment are larger than 32 KiB");
     }
     context.mistakes.extend(mistakes::find(&template, &places, true));

@@ -9,7 +9,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 /// The guards of all places together. Relative paths start at `folder`.
-pub(super) fn read(own: &Own<'_>, folder: &Path, files: &mut NamedFiles) -> Option<Arc<Guards>> {
+pub(super) fn read(own: &Own<'_>, folder: &Path, files: &mut NamedFiles<'_>) -> Option<Arc<Guards>> {
     let mut all: Option<Guards> = None;
     for field in own.guard_fields().iter().filter(|field| field.exists()) {
         let guards = read_field(field, folder, files).unwrap_or(Guards { closed: true, ..Guards::default() });
@@ -21,7 +21,7 @@ pub(super) fn read(own: &Own<'_>, folder: &Path, files: &mut NamedFiles) -> Opti
     all.map(Arc::new)
 }
 
-fn read_field(field: &Field<'_>, folder: &Path, files: &mut NamedFiles) -> Option<Guards> {
+fn read_field(field: &Field<'_>, folder: &Path, files: &mut NamedFiles<'_>) -> Option<Guards> {
     let spec: GuardsSpec = field.embedded(|field| field.clone().required().typed(|_, _| None))?;
     let mut guards = spec.resolve().map_err(|error| field.error(error)).ok()?;
     if let Some(auth) = &mut guards.basic_auth {
@@ -56,7 +56,7 @@ pub(super) fn both(one: Option<Arc<Guards>>, other: Option<Arc<Guards>>) -> Opti
 }
 
 /// With the users that their password file has now.
-pub(super) fn with_current_users(guards: &Arc<Guards>, files: &mut NamedFiles) -> Arc<Guards> {
+pub(super) fn with_current_users(guards: &Arc<Guards>, files: &mut NamedFiles<'_>) -> Arc<Guards> {
     guards.with_users(|source| match source {
         UserSource::File(path) => files.users(path).ok(),
         _ => None,

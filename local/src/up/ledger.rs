@@ -1,6 +1,9 @@
-//! Names revisions and remembers their templates, so that `traffic` can refer to earlier ones.
+//! Names revisions and remembers their templates, so that `traffic` can refer to earlier ones. It is saved as
+//! one file, with each service's [`Record`] and last good description.
 
+use super::last_good::LastGood;
 use super::manifest::Manifest;
+use super::record::{Record, names};
 use super::service::Service;
 use super::template::Template;
 use super::yaml::{Blame, Errors};
@@ -21,20 +24,24 @@ const REMOVED_MAX: usize = 10_000;
 const RESTARTS: Range<u64> = 10_000..90_000;
 
 /// By service.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Ledger {
     services: BTreeMap<String, Lineage>,
+    #[serde(default)]
+    pub(super) last_good: LastGood,
     /// Earlier revisions existed, and their names are unknown.
     #[serde(skip)]
     is_incomplete: bool,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct Lineage {
     /// The number in the last generated name.
     generation: u32,
     /// The latest is last.
     revisions: Vec<(String, Arc<Template>)>,
+    #[serde(default)]
+    record: Record,
 }
 
 /// Each service's traffic, with the revisions named.
@@ -58,6 +65,19 @@ impl Ledger {
         self.services.get(service)?.find(revision)
     }
 
+    pub(super) fn record(&self, service: &str) -> Option<&Record> {
+        self.services.get(service).map(|lineage| &lineage.record)
+    }
+
+    pub(super) fn set_record(&mut self, service: &str, record: Record) {
+        self.services.entry(service.to_owned()).or_default().record = record;
+    }
+
+    /// The template of the service's last valid description.
+    pub(super) fn wanted_template(&self, service: &str) -> Option<&Arc<Template>> {
+        self.services.get(service)?.revisions.last().map(|(_, template)| template)
+    }
+
     pub(super) fn names(&self, service: &str) -> impl Iterator<Item = &String> {
         self.services.get(service).into_iter().flat_map(|lineage| &lineage.revisions).map(|(name, _)| name)
     }
@@ -69,8 +89,11 @@ impl Ledger {
         let errors = Errors::default();
         let mut removed = 0;
         next.services.retain(|name, lineage| {
-            if manifest.services.contains_key(name) || manifest.broken.contains_key(name) || lineage.is_running(running)
-            {
+            if manifest.services.contains_key(name) || manifest.broken.contains_key(name) {
+                return true;
+            }
+            lineage.record = Record::default();
+            if lineage.is_running(running) {
                 return true;
             }
             lineage.revisions.clear();
@@ -82,15 +105,21 @@ impl Ledger {
         for (name, service) in &manifest.services {
             let lineage = next.services.entry(name.clone()).or_insert_with(|| Lineage {
                 generation: if self.is_incomplete { restart(service) } else { 0 },
-                revisions: Vec::new(),
+                ..Lineage::default()
             });
+            // The files that a recalled description names may have changed since.
+            if manifest.is_kept(name) && !lineage.record.wanted.is_empty() {
+                traffic.insert(name.clone(), lineage.record.wanted.clone());
+                continue;
+            }
             let generation = lineage.generation;
             let is_running = lineage.is_running(running);
             let latest = errors.about(name, || lineage.add(name, service, running, &mut taken, &errors));
             // Unless the service runs, the state may be older than the file, or gone.
             let unsure = (lineage.generation != generation && !is_running).then_some(latest.as_str());
             let shares = errors.about(name, || lineage.shares(service, &latest, unsure, &errors));
-            let in_use = |name: &String| running.contains(name) || shares.iter().any(|share| share.revision == *name);
+            let in_use =
+                |name: &String| running.contains(name) || names(&shares, name) || names(&lineage.record.serving, name);
             let old: Vec<_> = lineage.revisions.drain(..lineage.revisions.len().saturating_sub(KEPT)).collect();
             lineage.revisions.splice(..0, old.into_iter().filter(|(name, _)| in_use(name)));
             traffic.insert(name.clone(), shares);

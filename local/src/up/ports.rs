@@ -5,7 +5,8 @@
 
 use super::access::{Access, Published};
 use super::ledger::Traffic;
-use super::manifest::{Manifest, local_host};
+use super::manifest::{Manifest, local_host, subject_of};
+use super::service::Source;
 use super::yaml::{Blame, Errors};
 use super::{revision, urls};
 use crate::instance::sockets::Sockets;
@@ -83,7 +84,13 @@ impl Ports {
                 // Its TLS or its address has changed. The activator binds it again once it has closed the old socket.
                 (Err(error), _) if self.open.contains_key(port) && error.kind() == ErrorKind::AddrInUse => {}
                 (Err(error), Some(service)) => errors.add_about(service, problem(error)),
-                (Err(error), None) => errors.add(problem(error)),
+                (Err(error), None) => match manifest.listeners.get(port).map(|listener| &listener.source) {
+                    // At the start, the services must not be served without their listener's TLS.
+                    Some(Source::File(file)) if !self.open.is_empty() => {
+                        errors.add_about(&subject_of(file), problem(error));
+                    }
+                    _ => errors.add(problem(error)),
+                },
             }
         }
         let mut internal = BTreeMap::new();

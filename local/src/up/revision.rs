@@ -19,8 +19,12 @@ use policy::hpa::{Quantities, Resource, ResourceTarget};
 use policy::scaling::{capacity, doze};
 use policy::signal::Requests;
 use std::time::Duration;
+use supervisor::Release;
 use supervisor::config::{App, Form, Probing, Startup};
 use supervisor::container::existing::Container;
+
+/// How long a release command may take without a start timeout. A migration often needs longer than a start.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Whether a service may run several times without a number of pods among its settings. The format of a Knative
 /// Service promises a stateless app.
@@ -262,6 +266,15 @@ pub(super) fn resolve(
         },
         ..App::new(id(revision), spec, template.command.iter().map(Into::into).collect())
     }
+}
+
+pub(super) fn release(template: &Template, defaults: &Defaults) -> Option<Release> {
+    if template.release_command.is_empty() {
+        return None;
+    }
+    let is_limited = given(template, false, defaults).get(&settings::START_TIMEOUT).is_some();
+    let timeout = if is_limited { resolve("", "", template, false, defaults).start_timeout } else { RELEASE_TIMEOUT };
+    Some(Release { command: template.release_command.iter().map(Into::into).collect(), timeout })
 }
 
 fn seconds(count: u32) -> Option<Duration> {

@@ -28,6 +28,8 @@ pub(super) struct Desired {
     pub(super) is_dependency: bool,
     /// See [`App::standby`].
     pub(super) standby: bool,
+    /// See [`App::failure`].
+    pub(super) failure: Option<String>,
     pub(super) form: Form,
 }
 
@@ -73,13 +75,13 @@ impl Running {
             if known == Some(&desired) {
                 continue;
             }
-            let Desired { service, template, triggers, may_scale_out, hosts, needs, is_dependency, standby, form } =
-                &desired;
+            let Desired { service, template, triggers, may_scale_out, is_dependency, .. } = &desired;
             let app = App {
-                standby: *standby,
-                form: *form,
-                hosts: hosts.clone(),
-                needs: needs.clone(),
+                standby: desired.standby,
+                failure: desired.failure.clone(),
+                form: desired.form,
+                hosts: desired.hosts.clone(),
+                needs: desired.needs.clone(),
                 is_dependency: *is_dependency,
                 worker_probe: if template.worker && *is_dependency { template.worker_probe() } else { None },
                 ..revision::resolve(service, &name, template, *may_scale_out, &self.defaults)
@@ -99,6 +101,13 @@ impl Running {
         // This fails only during the shutdown.
         let _ = self.actions.pods.update(apps, Vec::new()).await;
         self.actions.begin_asleep(&added);
+    }
+
+    /// Stops the pods of these revisions, which also ends their start failures.
+    pub(super) async fn put_on_standby(&mut self, names: &[String]) {
+        let known = names.iter().filter_map(|name| self.revisions.get_key_value(name));
+        let changed = known.map(|(name, known)| (name.clone(), Desired { standby: true, ..known.clone() })).collect();
+        self.put(changed).await;
     }
 
     /// Drains the pods of these revisions, and forgets them.

@@ -1,5 +1,5 @@
-//! Reads a file of apps that has a syntax error, without the app that has it. After a reboot, one app's typo then
-//! does not take the others down.
+//! Reads a file of apps that has a syntax error, without the app that has it. One app's typo then does not hold
+//! back the others.
 
 use input::dialect::Dialect;
 use input::yaml::Node;
@@ -11,7 +11,12 @@ const ATTEMPTS_MAX: usize = 8;
 /// The name of the app whose lines are in the way, and the documents without them. `line` is the error's.
 pub(super) fn without_one_app(text: &str, line: u64) -> Option<(String, Vec<Node>)> {
     let lines = Vec::from_iter(text.lines());
-    let candidates = apps(&lines).into_iter().rev().filter(|(_, range)| (range.start as u64) < line);
+    let apps = apps(&lines);
+    // Without its only app, the file would seem to lack `apps`.
+    if apps.len() < 2 {
+        return None;
+    }
+    let candidates = apps.into_iter().rev().filter(|(_, range)| (range.start as u64) < line);
     candidates.take(ATTEMPTS_MAX).find_map(|(name, range)| {
         // The other lines keep their numbers.
         let kept = lines.iter().enumerate().map(|(index, line)| if range.contains(&index) { "" } else { line });

@@ -54,6 +54,9 @@ fn of_other(key: &str) -> Value {
         ),
         "readiness-path" => (text, "A pod is ready when a GET of this path returns 200 to 399"),
         "readiness-command" => (words, "A pod is ready when this command exits with 0"),
+        "release-command" => {
+            (words, "It runs once for each deploy, before the new version starts. See docs/machine/deploy.md")
+        }
         "sleep-after" => (
             json!({"type": "string", "pattern": DURATION}),
             "The idle time before the last pod stops, such as `10m` or `2d`",

@@ -41,6 +41,10 @@ pub(super) struct Service {
     /// Where its name is written, as the start of an error.
     pub(super) place: String,
     pub(super) source: Source,
+    /// Of its file, when the service was read from it.
+    pub(super) text: Arc<str>,
+    /// Its file, and those that it names.
+    pub(super) files: Vec<PathBuf>,
     pub(super) form: Form,
     /// The last is the latest. Those before it have names.
     pub(super) templates: Vec<(Option<Name>, Arc<Template>)>,
@@ -72,7 +76,7 @@ pub(super) struct Context<'a> {
     pub(super) dependencies: BTreeSet<String>,
     pub(super) notes: Vec<String>,
     pub(super) mistakes: Vec<Mistake>,
-    pub(super) files: NamedFiles,
+    pub(super) files: NamedFiles<'a>,
     /// What is being read.
     pub(super) source: Source,
 }
@@ -142,6 +146,8 @@ impl Draft<'_> {
         let mut service = Service {
             place,
             source: context.source.clone(),
+            text: Arc::default(),
+            files: Vec::new(),
             form: own.form(),
             templates: vec![(None, Arc::new(template))],
             traffic: Target::all_to_latest(),
@@ -165,6 +171,16 @@ impl Draft<'_> {
 impl Service {
     pub(super) fn may_scale_out(&self) -> bool {
         revision::may_scale_out(self.form, self.triggers.as_deref())
+    }
+
+    /// Whether its pods would start as those of another description.
+    pub(super) fn starts_like(&self, other: &Service) -> bool {
+        let latest = |service: &Service| service.templates.last().map(|(_, template)| template.clone());
+        let needs = |service: &Service| {
+            Vec::from_iter(service.needs.iter().map(|entry| (entry.service.clone(), entry.is_awaited)))
+        };
+        // A probe names the hosts.
+        latest(self) == latest(other) && needs(self) == needs(other) && self.hosts == other.hosts
     }
 
     /// Takes account of access checks that may be meant for it.

@@ -50,6 +50,9 @@ pub(super) struct Template {
     /// It runs in place of a command.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) container: Option<Container>,
+    /// It runs once for each deploy, before the revision's pods start.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) release_command: Vec<String>,
 }
 
 /// A Compose service. Its container is looked up at each start, so a recreated one makes no new revision.

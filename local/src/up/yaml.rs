@@ -10,9 +10,9 @@ use input::dialect::Dialect;
 use input::error::Error;
 use input::yaml::Node;
 use serde_json::json;
-use std::borrow::Cow;
 use std::fs::File;
 use std::path::Path;
+use std::sync::Arc;
 
 const MIB_MAX: u64 = 4;
 
@@ -25,40 +25,28 @@ pub(super) fn bytes(path: &Path) -> Result<Vec<u8>, String> {
     input::read_bytes(File::open(path).map_err(|error| error.to_string())?, MIB_MAX)
 }
 
-/// [`bytes()`] as text.
-pub(super) fn text(path: &Path) -> Result<String, String> {
-    input::decode(&bytes(path)?).map(Cow::into_owned)
-}
-
-/// The text of a file, which is empty if it cannot be read, and its documents that are not empty. See
-/// [`salvage`] for `salvages`.
-pub(super) fn read(path: &Path, errors: &Errors, salvages: bool) -> (String, Vec<Node>) {
+/// The documents of a file that are not empty. `None` if it cannot be read, or is not YAML. A syntax error in one app
+/// does not hide the others: see [`salvage`].
+pub(super) fn documents(path: &Path, text: &Result<Arc<str>, String>, errors: &Errors) -> Option<Vec<Node>> {
     let file = path.display().to_string();
-    let text = match text(path) {
-        Ok(text) if text.trim().is_empty() => Err("it is empty".to_owned()),
-        other => other,
-    };
-    match text {
+    let problem = match text {
+        Ok(text) if text.trim().is_empty() => "it is empty".to_owned(),
         Ok(text) => {
-            let documents = Dialect::Bounded.trees(&text).unwrap_or_else(|error| {
-                let salvaged = match error.line {
-                    Some(line) if salvages => salvage::without_one_app(&text, line),
-                    _ => None,
-                };
-                let error = Error { file, ..error };
-                match &salvaged {
-                    Some((app, _)) => errors.add_about(app, error),
-                    None => errors.add(error),
-                }
-                salvaged.map(|(_, documents)| documents).unwrap_or_default()
-            });
-            (text, documents)
+            let error = match Dialect::Bounded.trees(text) {
+                Ok(documents) => return Some(documents),
+                Err(error) => Error { file, ..error },
+            };
+            let salvaged = error.line.and_then(|line| salvage::without_one_app(text, line));
+            match &salvaged {
+                Some((app, _)) => errors.add_about(app, error),
+                None => errors.add(error),
+            }
+            return salvaged.map(|(_, documents)| documents);
         }
-        Err(problem) => {
-            errors.add(Error { file, problem, ..Error::default() });
-            Default::default()
-        }
-    }
+        Err(problem) => problem.clone(),
+    };
+    errors.add(Error { file, problem, ..Error::default() });
+    None
 }
 
 pub(super) fn boolean(field: &Field<'_>) -> Option<bool> {

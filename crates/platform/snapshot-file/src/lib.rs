@@ -11,8 +11,9 @@ mod read;
 mod resolve;
 mod schema;
 mod watch;
+mod writers;
 
-pub use watch::Watch;
+pub use watch::{Watch, yaml_files};
 
 use model::moment::Moment;
 use std::path::{Path, PathBuf};

@@ -1,12 +1,14 @@
 //! Detects changes of files by watching their directories. The caller also polls the files'
 //! metadata, because network file systems send no events for remote writes.
 
+use crate::writers::Writers;
 use notify::{Config, EventKindMask, RecommendedWatcher, RecursiveMode, Watcher};
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 use tokio::sync::Notify;
 
 /// Minimum interval between wake-ups, in case the directory is busy.
@@ -17,6 +19,9 @@ const FRESH: Duration = Duration::from_millis(100);
 
 /// How often a [`Watch`] polls where the kernel may not report changes.
 const POLL_EVERY: Duration = Duration::from_millis(500);
+
+/// The most entries of a folder that is listed.
+const ENTRIES_MAX: usize = 100_000;
 
 /// The metadata that identifies one version of a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,37 +52,122 @@ impl FileVersion {
     }
 }
 
-/// Detects when any of several files is changed, replaced or removed, following symlinks.
+/// Detects when a file is saved, replaced or removed, following symlinks, and when a folder's [`yaml_files`] change.
 pub struct Watch {
     watcher: DirWatcher,
-    /// Each file's version as of the last [`Watch::settle`].
-    versions: BTreeMap<PathBuf, Option<FileVersion>>,
+    writers: Writers,
+    files: BTreeMap<PathBuf, Seen>,
+    /// `None` for a folder that cannot be listed.
+    folders: BTreeMap<PathBuf, Option<Vec<PathBuf>>>,
+}
+
+/// A file as it was when it was last looked at.
+struct Seen {
+    state: FileState,
+    since: Instant,
+}
+
+#[derive(PartialEq)]
+enum FileState {
+    /// Its writer has yet to close it.
+    Open,
+    Closed(Option<FileVersion>),
+}
+
+impl Default for Watch {
+    fn default() -> Watch {
+        let watcher = DirWatcher::new(Vec::new());
+        Watch { watcher, writers: Writers::new(), files: BTreeMap::new(), folders: BTreeMap::new() }
+    }
 }
 
 impl Watch {
-    /// Starts from the files as they are now.
-    pub fn on(paths: Vec<PathBuf>) -> Watch {
-        Watch {
-            versions: paths.iter().map(|path| (path.clone(), FileVersion::of(path))).collect(),
-            watcher: DirWatcher::new(paths),
+    /// Calls `read`, and watches the file from now on. Returns `None` while the file is being written.
+    pub fn read<T>(&mut self, path: &Path, read: impl Fn(&Path) -> T) -> Option<T> {
+        // A rename may replace the file during the first attempt, and is then complete.
+        for _ in 0..2 {
+            self.look(path);
+            if self.files[path].state == FileState::Open {
+                return None;
+            }
+            let content = read(path);
+            if !self.look(path) {
+                return Some(content);
+            }
         }
+        // The next look must find a change, or the last one would never be read.
+        self.files.insert(path.to_owned(), Seen { state: FileState::Open, since: Instant::now() });
+        None
     }
 
-    /// Replaces the files. A new one counts as changed, because it may have been read before.
-    pub fn set(&mut self, paths: Vec<PathBuf>) {
-        self.versions = paths.iter().map(|path| (path.clone(), self.versions.get(path).cloned().flatten())).collect();
-        self.watcher.paths = paths;
+    /// Returns the [`yaml_files`] of a folder, and watches it from now on.
+    ///
+    /// # Errors
+    /// Those of [`yaml_files`].
+    pub fn list(&mut self, folder: &Path) -> io::Result<Vec<PathBuf>> {
+        let files = yaml_files(folder);
+        self.folders.insert(folder.to_owned(), files.as_ref().ok().cloned());
+        files
     }
 
-    fn differs(&self) -> bool {
-        self.versions.iter().any(|(path, version)| FileVersion::of(path) != *version)
+    /// When a file that was read was first seen as it is now.
+    pub fn unchanged_since(&self, path: &Path) -> Option<Instant> {
+        self.files.get(path).map(|seen| seen.since)
     }
 
-    /// Waits until a file differs from what [`Watch::settle`] last saw.
+    /// Stops watching the other files.
+    pub fn retain(&mut self, is_kept: impl Fn(&Path) -> bool) {
+        self.files.retain(|path, _| is_kept(path));
+        self.writers.forget_unused();
+    }
+
+    /// Takes a file for closed unless a process is seen to have it open.
+    pub fn doubt_writers(&mut self) {
+        self.writers.start_over();
+    }
+
+    /// Returns whether the file has changed since the last look.
+    fn look(&mut self, path: &Path) -> bool {
+        let version = FileVersion::of(path);
+        let state = if self.writers.is_open(path) { FileState::Open } else { FileState::Closed(version) };
+        if self.files.get(path).is_some_and(|seen| seen.state == state) {
+            return false;
+        }
+        self.files.insert(path.to_owned(), Seen { state, since: Instant::now() });
+        true
+    }
+
+    fn has_changed(&mut self) -> bool {
+        let mut has_changed = false;
+        let mut paths = Vec::new();
+        for (folder, listed) in &mut self.folders {
+            let files = yaml_files(folder).ok();
+            if files != *listed {
+                has_changed = true;
+                paths.extend(files.iter().flatten().filter(|path| !self.files.contains_key(*path)).cloned());
+                *listed = files;
+            }
+        }
+        for (path, seen) in &self.files {
+            // Asking for the writers costs more than this.
+            if seen.state != FileState::Closed(FileVersion::of(path)) {
+                paths.push(path.clone());
+            }
+        }
+        for path in paths {
+            has_changed |= self.look(&path);
+        }
+        has_changed
+    }
+
+    /// Waits until a file or a folder has changed since it was last looked at.
     pub async fn touched(&mut self) {
+        let in_folders = self.folders.keys().map(|folder| folder.join("any"));
+        self.watcher.paths = self.files.keys().cloned().chain(in_folders).collect();
         loop {
             self.watcher.refresh();
-            if self.differs() {
+            self.writers.catch_up();
+            if self.has_changed() {
                 return;
             }
             self.watcher.wait(if self.watcher.is_reliable() { crate::follow::SLOW_POLL } else { POLL_EVERY }).await;
@@ -85,14 +175,28 @@ impl Watch {
             tokio::time::sleep(FRESH / 2).await;
         }
     }
+}
 
-    /// Waits until the files have stopped changing, so that a save in several steps is read once.
-    pub async fn settle(&mut self) {
-        while self.differs() {
-            self.versions.iter_mut().for_each(|(path, version)| *version = FileVersion::of(path));
-            tokio::time::sleep(FRESH * 2).await;
+/// The files in a folder that end in `.yaml` or `.yml`, in order. Editors' swap, lock and backup files are hidden, or
+/// end otherwise.
+///
+/// # Errors
+/// If the folder cannot be read, or has more than 100,000 entries.
+pub fn yaml_files(folder: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut files = Vec::new();
+    for (count, entry) in std::fs::read_dir(folder)?.enumerate() {
+        if count == ENTRIES_MAX {
+            return Err(io::Error::other(format!("it has more than {ENTRIES_MAX} entries")));
+        }
+        let entry = entry?;
+        let name = entry.file_name().to_string_lossy().to_ascii_lowercase();
+        let is_yaml = name.ends_with(".yaml") || name.ends_with(".yml");
+        if is_yaml && !name.starts_with('.') && !entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+            files.push(entry.path());
         }
     }
+    files.sort();
+    Ok(files)
 }
 
 /// Watches the folders of some files.

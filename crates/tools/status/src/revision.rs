@@ -41,6 +41,9 @@ pub struct Revision {
     /// How long `zeroscale wake` still keeps it awake.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub awake_for_seconds: Option<f64>,
+    /// What is left of `zeroscale sleep --for`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub asleep_for_seconds: Option<f64>,
     /// `None` in an autoscaler's own status, which lacks the activators' part.
     #[serde(flatten)]
     pub outcomes: Option<Outcomes>,
@@ -79,6 +82,7 @@ impl Revision {
             restarts: 0,
             last_exit: None,
             awake_for_seconds: None,
+            asleep_for_seconds: None,
             outcomes: traffic.map(|traffic| traffic.outcomes),
         }
     }

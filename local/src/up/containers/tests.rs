@@ -1,7 +1,7 @@
 use crate::cli::{Cli, Command};
 use crate::compose::Described;
 use crate::compose::container::{Condition, Container, Declared, Published, Restart, Steps};
-use crate::up::manifest::{self, Manifest};
+use crate::up::manifest::{Edit, Manifest};
 use clap::Parser;
 use std::sync::Arc;
 
@@ -37,7 +37,7 @@ fn read(flags: &str, containers: Vec<Container>) -> Result<Manifest, String> {
     let line = format!("zeroscale up --compose shop {flags}");
     let Command::Up(flags) = Cli::parse_from(line.split_whitespace()).command else { unreachable!() };
     let described = Described { containers: containers.into_iter().map(Arc::new).collect(), outages: Vec::new() };
-    manifest::read(&[], &described, &flags.defaults(), false).0.valid().map_err(|errors| errors.join("\n"))
+    Edit::of(&[], &described, &flags.defaults()).valid().map_err(|errors| errors.join("\n"))
 }
 
 #[test]

@@ -16,7 +16,7 @@ fn read(annotations: &str, container: &str) -> Result<Vec<String>, Vec<String>> 
     let file = folder.path().join("web.yaml");
     std::fs::write(&file, text).unwrap();
     let Command::Up(flags) = Cli::parse_from(["zeroscale", "up", "file"]).command else { unreachable!() };
-    let (edit, _) = manifest::read(std::slice::from_ref(&file), &Described::default(), &flags.defaults(), false);
+    let edit = manifest::Edit::of(std::slice::from_ref(&file), &Described::default(), &flags.defaults());
 
     let start = format!("{}:", file.display());
     let shorten = |message: &String| message.replace(&start, "").replace("spec.template.spec.containers[0].", "");

@@ -1,4 +1,4 @@
-//! The pages in `docs/tasks/`, and the server's page. The cluster tests run their parts for Kubernetes.
+//! The pages in `docs/tasks/`, and those on servers and deploys. The cluster tests run their parts for Kubernetes.
 
 use crate::links::files;
 use crate::read;
@@ -29,6 +29,7 @@ fn the_examples_for_one_machine_work_as_pasted() {
     let mut examples = Vec::from_iter(tasks().iter().filter_map(|page| Example::of(&read(page), Platform::Local)));
     assert!(examples.len() >= 5);
     examples.push(Example::in_section(&read(SERVER), "Serve HTTPS", Platform::Local).unwrap());
+    examples.push(Example::of(&read("docs/machine/deploy.md"), Platform::Local).unwrap());
     std::thread::scope(|scope| {
         for example in &examples {
             let script = format!("cd \"$(mktemp -d)\"\n{}", example.script);

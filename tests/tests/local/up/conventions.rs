@@ -71,8 +71,7 @@ async fn an_unknown_key_closes_a_running_site_only_if_it_may_be_an_access_check(
         let (app, file, instance) = up_with_flags("").await;
         let edited = json!({"apps": {"web": entry(&app.command, json!({key: value}))}});
         std::fs::write(&file.path, edited.to_string()).unwrap();
-        let outcome = if is_served { "services are unchanged" } else { "only takes access away" };
-        wait_for(key, async || instance.output().contains(outcome)).await.unwrap();
+        assert!(error(&instance, "rollout-status web").await.contains(key));
         wait_for(key, async || post(instance.address, "web", "/").await.is_good() == is_served).await.unwrap();
     }
 }

@@ -102,12 +102,12 @@ async fn slow_writes_and_symlinks_are_followed_and_hangup_retries() {
     until_served(&apps[0]).await;
 
     let mut writing = std::fs::File::create(&target.path).unwrap();
-    until_logged(&instance, "it is empty").await;
     // The first half is valid, and lacks the service that has the load.
     let (start, rest) = two.split_at(yaml(&[&other]).len());
     writing.write_all(start.as_bytes()).unwrap();
     std::thread::sleep(std::time::Duration::from_millis(400));
     writing.write_all(rest.as_bytes()).unwrap();
+    drop(writing);
     until_served(&apps[1]).await;
 
     link(&next);
@@ -157,10 +157,8 @@ async fn a_mistake_takes_no_address_away_that_the_file_still_names() {
     let instance = file.up("").await;
     let is_served = async |host, address| Request::get("").send_to(host, address).await.is_ok_and(|it| it.is_good());
     let refuse = async |edit: &str| {
-        let refusals = || instance.output().matches("the running services are unchanged").count();
-        let before = refusals();
         file.save(edit);
-        wait_for(edit, async || refusals() > before).await.unwrap();
+        error(&instance, "rollout-status shop").await;
         let own_port = SocketAddr::new(instance.address.ip(), port);
         (is_served("shop.example", instance.address).await, is_served("other.example", own_port).await)
     };

@@ -5,6 +5,7 @@ mod busy;
 mod containers;
 mod conventions;
 mod daily;
+mod deploys;
 mod doze;
 mod durability;
 mod edits;

@@ -92,7 +92,7 @@ async fn random_edits_restarts_kills_sleeps_and_bursts_never_contend_the_lock() 
 }
 
 #[tokio::test]
-async fn an_edit_stops_the_old_copy_first_and_a_failed_one_brings_it_back_until_it_has_slept() {
+async fn an_edit_stops_the_old_copy_first_and_a_failed_one_brings_it_back_until_it_is_tried_again() {
     let file = File::with(locking("VERSION=1", "max-scale=1"));
     let instance = file.up("").await;
     let load = Load::on(instance.address, "web");
@@ -107,20 +107,21 @@ async fn an_edit_stops_the_old_copy_first_and_a_failed_one_brings_it_back_until_
     load.finish().await;
     create(&instance, "cure");
     output(&instance, "sleep web").await;
+    assert!(text(instance.address, "web").await.ends_with(" 2"));
+    output(&instance, "rollout-status web").await;
     until_version(&instance, "3").await;
     assert!(!output(&instance, "status").await.contains("did not become ready"));
     assert_eq!(noted(&instance, "clashes"), [""; 0]);
 }
 
 #[tokio::test]
-async fn an_edit_that_failed_beside_the_old_copy_succeeds_once_that_sleeps() {
+async fn an_edit_that_failed_beside_the_old_copy_is_tried_alone() {
     let file = File::with(locking("VERSION=1", "max-scale=5"));
     let instance = file.up("").await;
     until_version(&instance, "1").await;
     file.save(locking("VERSION=2", "max-scale=5"));
-    until_logged(&instance, "the traffic stays where it is").await;
+    until_logged(&instance, "trying it once without the old pod").await;
     until_logged(&instance, "set autoscaling.knative.dev/max-scale to 1").await;
-    output(&instance, "sleep web").await;
     until_version(&instance, "2").await;
 }
 

@@ -20,8 +20,7 @@ const PAGE: &str = "/cgi-bin/page";
 /// `ann:marker7-password`.
 const PASSWORD: &str = "authorization: Basic YW5uOm1hcmtlcjctcGFzc3dvcmQ=";
 /// What the log says of a file and of a container.
-const REFUSED: [&str; 3] =
-    ["the running services are unchanged", "the edit only takes access away", "keeps its earlier settings"];
+const REFUSED: [&str; 2] = ["last good version stays in force", "keeps its earlier settings"];
 /// Passes a socket on all addresses, as systemd does, and runs its arguments.
 const ACTIVATE: &str = "import os, socket, sys
 os.dup2((server := socket.create_server(('0.0.0.0', 8080))).fileno(), 3); os.set_inheritable(3, True)
@@ -155,6 +154,11 @@ impl Trial {
             self.until_version_is_served().await;
             return self.accept(version).await;
         }
+        if written.is_confined {
+            self.until_version_is_served().await;
+            self.accept_except(version, written.mistyped);
+            return self.check().await;
+        }
         self.until_refused(refusals).await;
         if written.is_yaml {
             self.refuse(version, written.mistyped);
@@ -185,6 +189,16 @@ impl Trial {
         self.latest = version;
         self.mistyped.clear();
         self.check().await;
+    }
+
+    /// A mistyped app stays as it was accepted last, if it ever was.
+    fn accept_except(&mut self, version: Version, mistyped: Vec<&'static str>) {
+        let mut accepted = version.clone();
+        accepted.apps.retain(|app| !mistyped.contains(&app.name));
+        accepted.apps.extend(mistyped.iter().filter_map(|name| self.accepted.app(name)).cloned());
+        self.accepted = accepted;
+        self.latest = version;
+        self.mistyped = mistyped;
     }
 
     /// An app that the edit lacks loses its addresses, and keeps the checks that it had.

@@ -26,6 +26,8 @@ pub(super) struct Written<T> {
     pub(super) has_mistake: bool,
     /// The apps whose own access checks are mistyped, and which may therefore be closed.
     pub(super) mistyped: Vec<&'static str>,
+    /// Its mistakes hold back only the apps that have them.
+    pub(super) is_confined: bool,
     /// Of a file that is not YAML, only the addresses count.
     pub(super) is_yaml: bool,
 }
@@ -75,11 +77,14 @@ pub(super) fn file(version: &Version, round: usize, may_be_wrong: bool, random: 
     documents.extend(version.has_second_listener.then(|| json!({"ingress": {"listeners": [{"port": SECOND_PORT}]}})));
     let typos = ["{apps: {other: {command: 'true', sleep-after: soon}}}", "{kind: Servise}", "{apps: {other: ["];
     let typo = (may_be_wrong && (mistyped.is_empty() || random.u8(..4) == 0)).then(|| random.choice(typos).unwrap());
+    let is_of_no_app = |document: &Value| document.get("guards").is_some() || document["kind"] == "Ingress";
+    let is_confined = !documents.iter().any(is_of_no_app) && typo.is_none_or(|typo| typo == typos[0]);
     let texts = documents.iter().map(Value::to_string).chain(typo.map(str::to_owned));
     Written {
         text: texts.map(|text| format!("---\n{text}\n")).collect(),
         has_mistake: may_be_wrong,
         mistyped,
+        is_confined,
         is_yaml: typo.is_none_or(|typo| typo.ends_with('}')),
     }
 }
@@ -194,5 +199,5 @@ pub(super) fn labels(app: &App, users: &str, may_be_wrong: bool, random: &mut Rn
         labels["zeroscale.dev/sleep-after"] = json!("soon");
     }
     let mistyped = Vec::from_iter(is_mistyped.then_some(CONTAINER));
-    Written { text: labels, has_mistake: may_be_wrong, mistyped, is_yaml: true }
+    Written { text: labels, has_mistake: may_be_wrong, mistyped, is_confined: true, is_yaml: true }
 }
