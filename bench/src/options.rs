@@ -21,7 +21,7 @@ ZEROSCALE_BIN_DIR     where ours are, instead of building them
 ";
 
 /// How the names of the rows begin whose tables `--pages` can write without the other rows.
-const GROUPS_WITH_TABLES: [&str; 4] = ["overload", "pair", "browser", "balancer"];
+const GROUPS_WITH_TABLES: [&str; 5] = ["overload", "paced", "pair", "browser", "balancer"];
 
 /// See the module.
 #[derive(Clone, Debug, PartialEq)]
