@@ -45,8 +45,6 @@ pub(super) struct Rollout {
     manifest: Arc<Manifest>,
     /// Gets the manifest after each edit, also a refused one.
     in_force: watch::Sender<Arc<Manifest>>,
-    /// False until the first edit is in force.
-    has_started: bool,
     /// See [`Edit::outages`].
     outages: Vec<String>,
     bystanders: watch::Sender<Vec<Bystander>>,
@@ -82,7 +80,6 @@ impl Rollout {
             state,
             ports,
             in_force: watch::Sender::new(recalled.clone()),
-            has_started: false,
             outages: Vec::new(),
             bystanders: watch::Sender::default(),
             latest: ledger.last_good.access(&recalled),
@@ -169,16 +166,11 @@ impl Rollout {
         self.ledger = ledger;
         self.ledger.last_good = LastGood::of(&self.manifest, &self.access);
         for service in earlier.services.keys().filter(|name| !self.manifest.services.contains_key(*name)) {
-            info!(service, "service removed");
             self.added.remove(service);
             self.deploys.cancel(service);
             self.deploys.abandon(service, "a later edit has removed it");
         }
         for (service, wanted) in traffic {
-            let before = earlier.services.get(&service);
-            if before.is_none() || !self.has_started {
-                info!(service, url = self.url(&service), "service added");
-            }
             match self.ledger.record(&service) {
                 Some(record) if record.wanted.is_empty() => _ = self.added.insert(service.clone()),
                 Some(record) if record.wanted != wanted && self.has_only_failed(&service, record) => {
@@ -186,10 +178,10 @@ impl Rollout {
                 }
                 _ => {}
             }
+            let before = earlier.services.get(&service);
             let is_edited = before.is_some_and(|before| !before.starts_like(&self.manifest.services[&service]));
             self.change(&service, Event::Described { wanted, is_edited });
         }
-        self.has_started = true;
         Ok(())
     }
 
@@ -276,10 +268,6 @@ impl Rollout {
         self.deploys.cancel(service);
         if next.wanted != record.wanted {
             self.deploys.abandon(service, "a later edit has replaced this version");
-        }
-        if next.serving != record.serving && !record.serving.is_empty() && !next.serving.is_empty() {
-            let to = Vec::from_iter(next.serving.iter().map(|share| format!("{} {}%", share.revision, share.percent)));
-            info!(service, to = to.join(", "), "traffic moved");
         }
         self.ledger.set_record(service, next);
     }
@@ -383,7 +371,8 @@ impl Rollout {
         let mut errors = Vec::from_iter(self.outages.iter().chain(&self.rejected).chain(failed).cloned());
         errors.extend(self.manifest.errors());
         let left_alone = self.manifest.left_alone.iter().map(|(name, left)| (name.clone(), left.summary.clone()));
-        self.overview.send_replace(Overview { errors, services: services.collect(), left_alone: left_alone.collect() });
+        let overview = Overview { errors, services: services.collect(), left_alone: left_alone.collect() };
+        log_routes(&self.overview.send_replace(overview), &self.overview.borrow());
     }
 
     /// Removes the revisions that have no route, no held request, no release command and no dependant that must stop
@@ -427,6 +416,23 @@ fn log_findings(manifest: &Manifest, previous: &Manifest, errors: &[String]) {
     firsts.iter().chain(further).for_each(|error| error!("{error}"));
     for (_, left) in manifest.left_alone.iter().filter(|(name, _)| !previous.left_alone.contains_key(*name)) {
         info!("leaving alone the {}", input::printable(&left.summary));
+    }
+}
+
+/// Call it once the routes are published, because a script may act on these lines.
+fn log_routes(before: &Overview, now: &Overview) {
+    for service in before.services.keys().filter(|name| !now.services.contains_key(*name)) {
+        info!(service, "service removed");
+    }
+    for (service, route) in &now.services {
+        match before.services.get(service) {
+            None => info!(service, url = Some(&route.url).filter(|url| !url.is_empty()), "service added"),
+            Some(earlier) if earlier.traffic != route.traffic => {
+                let to = route.traffic.iter().map(|share| format!("{} {}%", share.revision, share.percent));
+                info!(service, to = Vec::from_iter(to).join(", "), "traffic moved");
+            }
+            Some(_) => {}
+        }
     }
 }
 

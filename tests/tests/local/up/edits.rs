@@ -73,7 +73,7 @@ async fn a_removed_service_serves_its_held_requests_and_then_stops() {
 
     file.save(yaml(&[&kept]));
     until_logged(&instance, "service removed").await;
-    // The log line precedes the new routes. The thread that applies them also serves the status.
+    // The thread that applies the published routes also serves the status.
     instance.status().await.unwrap();
     assert_eq!(post(instance.address, "goes", "/").await.reason(), Some("no_route"));
     std::fs::write(open, "").unwrap();
