@@ -1,15 +1,17 @@
 //! Keeps a client at one pod.
 //!
-//! A request with a valid [tag](crate::revision::sticky) is pinned to its pod, and so is one that continues a login of
-//! its connection. Any other request with a key only prefers the pod that the key hashes to.
+//! A request with a valid [tag](crate::revision::sticky) is pinned to its pod. So is one that continues a login of its
+//! connection, and one whose address is remembered. Any other request with a key only prefers the pod that the key
+//! hashes to.
 
 use super::client;
 use super::context::Session;
 use crate::revision::Revision;
-use crate::revision::sticky::{self, Sticky};
+use crate::revision::sticky::{self, Carrier, Sticky};
 use crate::routing::variables;
 use http_proxy::admission::limiter::{Acquisition, Permit};
 use http_proxy::message::request::RequestHead;
+use routes::service::Affinity;
 use std::borrow::Cow;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -19,8 +21,14 @@ use std::sync::Arc;
 #[inline(never)]
 pub(super) fn pin(session: &mut Session, revision: &mut Arc<Revision>, head: &mut RequestHead) -> Option<Acquisition> {
     // A sticky service's own tags come first, because they also hold on its other routes.
-    let carrier = revision.sticky.load_full().or_else(|| session.matched.as_ref()?.rule.sticky.clone())?;
-    let mut presented = carrier.take(head, |head| session.downstream.tls || variables::is_https(head));
+    let carrier = revision.sticky.load_full().or_else(|| session.matched.as_ref()?.rule.sticky.clone());
+    let carrier = carrier.or_else(|| by_address(revision))?;
+    let is_https = |head: &RequestHead| session.downstream.tls || variables::is_https(head);
+    let mut presented = carrier.take(head, is_https, |head| address(session, head));
+    if let Carrier::Address(_) = *carrier {
+        // kube-proxy moves a client as soon as its pod is not ready.
+        presented.tag.take_if(|tag| revision.pods.active_with(*tag).is_none());
+    }
     presented.tag = presented.listed.iter().copied().find(|tag| revision.has_pod(*tag)).or(presented.tag);
     let tag = presented.tag;
     session.sticky = Some(Box::new(Sticky { carrier, presented, served_by: None }));
@@ -32,6 +40,16 @@ pub(super) fn pin(session: &mut Session, revision: &mut Arc<Revision>, head: &mu
     let (replaced, acquisition) = pin_at_replaced(session, revision, pin_at)?;
     *revision = replaced;
     Some(acquisition)
+}
+
+fn by_address(revision: &Revision) -> Option<Arc<Carrier>> {
+    let applies = revision.rules.load().as_ref()?.affinity == Some(Affinity::CLIENT_ADDRESS);
+    applies.then(|| revision.addresses.get_or_init(|| Arc::new(Carrier::of_addresses())).clone())
+}
+
+/// A Kubernetes Service uses the connection's address, whatever the request's headers claim.
+fn address(session: &Session, head: &RequestHead) -> IpAddr {
+    if session.activator.shared.is_ingress() { client::address(session, head) } else { session.downstream.ip() }
 }
 
 /// Requests a slot at the pod that has the login which the request is a part of. If that pod is no longer active, the
@@ -89,8 +107,5 @@ fn key<'h>(revision: &Revision, session: &'h Session, head: &'h RequestHead) -> 
     if affinity.sticky {
         return None;
     }
-    // A Kubernetes Service uses the connection's address, whatever the request's headers claim.
-    let is_ingress = session.activator.shared.is_ingress();
-    let address = if is_ingress { client::address(session, head) } else { session.downstream.ip() };
-    Some(address.to_string().into_bytes().into())
+    Some(address(session, head).to_string().into_bytes().into())
 }

@@ -87,6 +87,8 @@ pub(crate) struct Revision {
     pub(crate) next_sample: AtomicI64,
     /// Where the clients of a sticky service carry their tags.
     pub(crate) sticky: ArcSwapOption<sticky::Carrier>,
+    /// The pods of the clients' addresses, if the affinity is by address. It outlasts each change of the rules.
+    pub(crate) addresses: OnceLock<Arc<sticky::Carrier>>,
     pub(crate) id: RevisionId,
     /// A number that is unique in this process. `id` is not, because a recreated revision has the same one.
     pub(crate) number: u64,
@@ -188,6 +190,7 @@ impl Revision {
             tls: None,
             rules: ArcSwapOption::empty(),
             sticky: ArcSwapOption::empty(),
+            addresses: OnceLock::new(),
             state: RwLock::new(state),
             meter: Mutex::new(Meter::new()),
             last_used: AtomicI64::new(0),

@@ -343,7 +343,7 @@ impl Pods {
         self.state.read().draining.get(&key).cloned()
     }
 
-    pub(super) fn active_with(&self, tag: Tag) -> Option<PodKey> {
+    pub(crate) fn active_with(&self, tag: Tag) -> Option<PodKey> {
         self.state.read().active_with(tag)
     }
 

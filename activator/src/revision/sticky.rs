@@ -4,9 +4,13 @@
 
 use http_proxy::message::fields::Fields;
 use http_proxy::message::request::RequestHead;
+use lru::LruCache;
+use parking_lot::Mutex;
 use ring::digest::{Context, SHA256};
 use routes::rule::Sessions;
 use routes::service::Affinity;
+use std::net::IpAddr;
+use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::SystemTime;
 
@@ -14,6 +18,8 @@ use std::time::SystemTime;
 const ID_PREFIX: &[u8] = b"zs";
 /// The most tags in a route's cookie. Several Services may share the cookie, and each needs its own tag.
 const TAGS_MAX: usize = 8;
+/// The most addresses whose pods a service remembers. The one that has been silent longest is forgotten first.
+const ADDRESSES_MAX: NonZeroUsize = NonZeroUsize::new(16_384).unwrap();
 
 /// Names one pod, in hexadecimal digits. Every activator derives the same tag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -53,6 +59,8 @@ pub(crate) enum Carrier {
     RouteHeader(String),
     /// In the cookie that a route names. As behind ingress-nginx, the app sees it, and may have set it itself.
     RouteCookie { name: String, attributes: Vec<String> },
+    /// Nowhere: the activator remembers the pod of each address, as kube-proxy does for `sessionAffinity: ClientIP`.
+    Address(Mutex<LruCache<IpAddr, Tag>>),
 }
 
 /// What a request has said about its session.
@@ -64,6 +72,8 @@ pub(crate) struct Presented {
     /// An id without a tag, which the client has chosen itself or has from somebody else.
     pub(crate) own_id: Option<Box<[u8]>>,
     is_https: bool,
+    /// Only for [`Carrier::Address`].
+    address: Option<IpAddr>,
 }
 
 /// The state of a request to a sticky service.
@@ -105,6 +115,10 @@ impl Carrier {
         }
     }
 
+    pub(crate) fn of_addresses() -> Carrier {
+        Carrier::Address(Mutex::new(LruCache::sparse(ADDRESSES_MAX)))
+    }
+
     /// Returns whether the request has a tag that `is_known` accepts.
     pub(crate) fn has_tag(&self, head: &RequestHead, is_known: impl Fn(Tag) -> bool) -> bool {
         match self {
@@ -117,13 +131,24 @@ impl Carrier {
             Carrier::Cookie { ours, .. } => {
                 cookie(ours, head).and_then(|value| value.try_into().ok()).map(Tag).is_some_and(is_known)
             }
+            // A Service's affinity does not choose between Services.
+            Carrier::Address(_) => false,
         }
     }
 
     /// Takes the tag out of a request, so that the app sees only what it has issued.
-    pub(crate) fn take(&self, head: &mut RequestHead, is_https: impl FnOnce(&RequestHead) -> bool) -> Presented {
+    pub(crate) fn take(
+        &self,
+        head: &mut RequestHead,
+        is_https: impl FnOnce(&RequestHead) -> bool,
+        address: impl FnOnce(&RequestHead) -> IpAddr,
+    ) -> Presented {
         let mut presented = Presented::default();
         match self {
+            Carrier::Address(pods) => {
+                let address = presented.address.insert(address(head));
+                presented.tag = pods.lock().get(address).copied();
+            }
             Carrier::RouteCookie { name, .. } => {
                 let mut pairs = head.header_values("cookie").flat_map(|line| items(line, b';'));
                 let value = pairs.find_map(|pair| cookie_value(pair, name)).unwrap_or_default();
@@ -153,6 +178,13 @@ impl Carrier {
     /// Gives the client the tag of the `pod` that has responded, if the response calls for that.
     fn issue(&self, presented: &Presented, pod: Tag, response: &mut Fields) {
         match self {
+            Carrier::Address(pods) => {
+                if let Some(address) = presented.address
+                    && presented.tag != Some(pod)
+                {
+                    pods.lock().put(address, pod);
+                }
+            }
             Carrier::RouteCookie { name, attributes } => {
                 // To overwrite the app's own cookie would end its session.
                 let is_apps = presented.own_id.is_some()

@@ -49,3 +49,26 @@ fn every_activator_sends_a_user_to_the_same_pod() {
     until("one pod for the client", || pods("").len() == 1);
     ns.until_reason("web", "Compatible", "NoWarnings");
 }
+
+#[test]
+fn a_new_pod_takes_no_client_of_a_service_with_session_affinity() {
+    let ns = Namespace::new("client-ip");
+    let app = App::new("web").service(json!({"sessionAffinity": "ClientIP"}));
+    ns.deploy(&app.scaled(json!({"scaling": {"minScale": 1, "maxScale": 1}})));
+    until("the activators", || (0..5).all(|_| ns.curl("web")["via"] == "activator"));
+    let mut pod = ns.curl("web")["pod"].take();
+    // By a hash alone, the client would keep its pod in one run of six.
+    for pods in 2..=6 {
+        ns.patch("scaledservices/web", json!({"spec": {"scaling": {"minScale": pods, "maxScale": pods}}}));
+        ns.until_pods("web", pods);
+        (0..5).for_each(|_| assert_eq!(ns.curl("web")["pod"], pod, "with {pods} pods"));
+    }
+
+    ns.kubectl(&format!("delete pod {} --wait=false", text(&pod)));
+    let gone = pod.clone();
+    until("another pod", || {
+        pod = ns.curl("web")["pod"].take();
+        pod != gone
+    });
+    (0..5).for_each(|_| assert_eq!(ns.curl("web")["pod"], pod));
+}
