@@ -4,7 +4,7 @@
 use super::app::{App, Fate};
 use super::client::{Client, GENERAL, Outcome, Request};
 use super::ms;
-use super::proxy::{KINDS, Proxy};
+use super::proxy::{KINDS, Kind, Proxy};
 use crate::support::number_from;
 use fastrand::Rng;
 use std::cell::Cell;
@@ -80,10 +80,12 @@ async fn run_case(behavior: Behavior, seed: u64) {
 
     let exchanges = clients.join_all().await.concat();
     let case = format!("seed {seed}, {behavior:?} behind {kind:?}, {:?} away", network.round_trip);
+    // If both of a sidecar's attempts meet an exit, the activator finds the pod dead, and it gets two more.
+    let repeated_max = if (kind, behavior) == (Kind::Activator, Behavior::Exits) { 4 } else { 2 };
     for (request, outcome) in &exchanges {
         let record = app.record(request.id());
         let seen = format!("{case}: {request:?}: {outcome:?}, {record:?}");
-        let deliveries_max = if ["POST", "PATCH"].contains(&request.method) { 1 } else { 2 };
+        let deliveries_max = if ["POST", "PATCH"].contains(&request.method) { 1 } else { repeated_max };
         assert!(record.deliveries <= deliveries_max, "repeated: {seen}");
         assert!(!record.has_responded || *outcome == Outcome::Served, "cut: {seen}");
         assert!(behavior != Behavior::Slow || *outcome == Outcome::Served, "lost: {seen}");
