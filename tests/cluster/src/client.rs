@@ -63,6 +63,7 @@ pub(crate) async fn load(url: Uri, rate: u32) -> Value {
 pub(crate) async fn kept(url: Uri) -> Value {
     let clients = Vec::from_iter((0..KEPT_CLIENTS).map(|_| [Pool::new(url.clone(), 100), Pool::http2(url.clone())]));
     let (mut requests, mut ticks) = ([JoinSet::new(), JoinSet::new()], tokio::time::interval(KEPT_INTERVAL));
+    let began = Instant::now();
     for pools in clients.iter().cycle().take(KEPT_REQUESTS_MAX) {
         if std::fs::remove_file("/tmp/stop").is_ok() {
             break;
@@ -70,7 +71,9 @@ pub(crate) async fn kept(url: Uri) -> Value {
         ticks.tick().await;
         for (requests, pool) in requests.iter_mut().zip(pools) {
             let call = tokio::time::timeout(KEPT_TIMEOUT, post(pool.clone()));
-            requests.spawn(async { call.await? });
+            let second = began.elapsed().as_secs();
+            let outcome = async { call.await? };
+            requests.spawn(async move { outcome.await.with_context(|| format!("second {second:03}")) });
         }
     }
     let [http1, http2] = requests;

@@ -79,11 +79,16 @@ fn start(case: &Case, path: Option<&str>) -> (Namespace, Vec<Value>) {
     if case.event == Event::DrainWithGrace {
         ns.add_claim();
     }
+    // On a busy host, a pod without a CPU request stalls for seconds, whichever twin it is. Both twins' pods request the
+    // same, since the sidecar adds 10m.
+    let cpu = if path.is_some() { "30m" } else { "40m" };
+    let mut app = case.app.clone();
+    app.workload["spec"]["template"]["spec"]["containers"][0]["resources"] = json!({"requests": {"cpu": cpu}});
     if let Some(path) = path {
-        ns.deploy(&case.app);
+        ns.deploy(&app);
         until(path, || ns.status("web")["path"] == path);
     } else {
-        let app = case.app.clone().workload(json!({"replicas": case.pods}));
+        let app = app.workload(json!({"replicas": case.pods}));
         ns.apply(&format!("{}\n{}", app.service, app.workload));
     }
     let pods = ns.until_pods("web", case.pods);
