@@ -220,6 +220,16 @@ impl Drop for AccessLog {
     }
 }
 
+/// The line of an upgraded connection, which lasts until its tunnel drops this. Either side may close a tunnel, so its
+/// end is no abort.
+pub(super) struct UntilClosed(pub(super) Box<AccessLog>);
+
+impl Drop for UntilClosed {
+    fn drop(&mut self) {
+        self.0.ended(Ended::Whole, Instant::now());
+    }
+}
+
 /// Escapes the control characters beyond ASCII. JSON allows them unescaped, but a terminal would obey them.
 #[cold]
 fn escape_unprintable(json: &[u8]) -> Vec<u8> {

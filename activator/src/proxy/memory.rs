@@ -54,7 +54,8 @@ pub(super) fn charge_waiting(revision: &Revision) -> Charge {
 
 /// Returns the additional bytes that a request uses once its connection is upgraded.
 pub(super) fn tunnel_bytes(session: &Session) -> usize {
-    if session.downstream.tls { TUNNEL_BYTES + TLS_BYTES } else { TUNNEL_BYTES }
+    let tls = if session.downstream.tls { TLS_BYTES } else { 0 };
+    TUNNEL_BYTES + tls + session.log_bytes()
 }
 
 /// Returns the bytes that a request uses while its client is authenticated.

@@ -1,7 +1,7 @@
 //! Phase 7: pass the response to the client. The request keeps its slot and
 //! stays counted until the last byte, or until an upgraded connection closes.
 
-use super::access_log::AccessLog;
+use super::access_log::{AccessLog, UntilClosed};
 use super::context::{Admission, RequestContext, Session};
 use super::guarded::Guarded;
 use super::memory;
@@ -95,9 +95,9 @@ pub(super) fn respond(ctx: &mut RequestContext, permit: Permit, response: Upstre
     let mut telemetry = ctx.session.telemetry.take();
     if let Some(sides) = tunnel {
         let options = tunnel_options(ctx, is_websocket, stream);
-        let guard = Box::new((resources, telemetry.tunnels()));
+        let guard = Box::new((resources, telemetry.tunnels(), log.map(UntilClosed)));
         open_tunnel(sides, options, &ctx.session.downstream.worker, &ctx.session.activator.shared.tunnels, guard);
-        return Reply { head, body: Body::empty().also_metered(Both(ctx.waiting_client.take(), log)) };
+        return Reply { head, body: Body::empty().also_metered(ctx.waiting_client.take()) };
     }
     telemetry.note_grpc_status(grpc_status);
     deadlines.answered_at(now);

@@ -2,9 +2,10 @@
 
 use super::stateful::*;
 use super::*;
+use rustix::process::Signal;
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 /// Longer than a busy machine keeps a process from running.
@@ -69,6 +70,40 @@ async fn a_request_timeout_ends_a_stream_and_a_socket_that_make_progress() {
     let stream = begin(&instance, "/stream/100000", PATHS[0]).await;
     assert!(!rest(stream).await.ends_with(b"0\r\n\r\n"));
     assert_eq!(rest(tab).await, GOING_AWAY);
+}
+
+#[tokio::test]
+async fn the_access_log_has_the_whole_length_of_a_connection_however_it_ends() {
+    for ending in ["the client leaves", "the pod stops", "zeroscale stops"] {
+        let file = File::with(yaml(&[&app("web", "", "")]));
+        let instance = file.up("--access-log --stop-timeout 1s").await;
+        let logged = |path: &str| {
+            let output = instance.output();
+            let lines = output.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+            Vec::from_iter(lines.filter(|line| line["path"] == path))
+        };
+        let connections = [
+            ("/socket", 101, websocket(&instance).await),
+            ("/stream/100000", 200, begin(&instance, "/stream/100000", "accept: text/event-stream\r\n").await),
+        ];
+        let opened = Instant::now();
+        post(instance.address, "web", "/work/300").await;
+        wait_for("a later request is logged", async || !logged("/work/300").is_empty()).await.unwrap();
+        assert!(connections.iter().all(|(path, ..)| logged(path).is_empty()), "{}", instance.output());
+        let least = opened.elapsed().as_millis() as f64;
+        let expected = connections.each_ref().map(|(path, status, _)| (*path, *status));
+        match ending {
+            "the client leaves" => drop(connections),
+            "the pod stops" => drop(output(&instance, "sleep --force web").await),
+            _ => instance.signal(Signal::TERM).unwrap(),
+        }
+        for (path, status) in expected {
+            wait_for(&format!("{path} is logged when {ending}"), async || !logged(path).is_empty()).await.unwrap();
+            let [line] = &logged(path)[..] else { panic!("{}", instance.output()) };
+            assert!(line["status"] == status && line["duration_ms"].as_f64() >= Some(least), "{ending}: {line}");
+            assert!(status != 101 || line["aborted"].is_null(), "{ending}: {line}");
+        }
+    }
 }
 
 #[tokio::test]
