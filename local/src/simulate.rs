@@ -31,7 +31,7 @@ const PROGRESS_AFTER: Duration = Duration::from_millis(500);
 #[derive(Debug, clap::Args)]
 #[command(after_help = NOTES)]
 pub(crate) struct SimulateFlags {
-    /// Scenario file, or a Service or ScaledService to take the settings from [default: the default settings]
+    /// Scenario file, or an apps file, Service or ScaledService to take the settings from [default: the default settings]
     #[arg(value_name = "SCENARIO", required_unless_present_any = ["trace", "set"])]
     scenario: Option<PathBuf>,
     /// Take the load from this CSV file, access log, Prometheus range JSON or Azure trace, gzipped or not, or from a recording
@@ -100,7 +100,13 @@ fn input(flags: &SimulateFlags) -> Input {
     {
         set.extend(value.as_ref().map(|value| (flag, format!("load.{}={value}", &flag[2..]))));
     }
-    Input { scenario: flags.scenario.clone(), trace: flags.trace.clone(), set, sweep: flags.sweep.clone() }
+    Input {
+        scenario: flags.scenario.clone(),
+        trace: flags.trace.clone(),
+        set,
+        sweep: flags.sweep.clone(),
+        read_apps: Some(crate::up::simulated::read),
+    }
 }
 
 /// Runs `work`, which reports how far it is and of what total. indicatif draws nothing unless stderr is a terminal.

@@ -10,6 +10,7 @@
 //! | naming revisions and resolving their settings | [`ledger`], [`defaults`], [`revision`] |
 //! | applying an edit | [`rollout`], [`conflicts`], [`isolation`], [`last_good`], [`ports`] |
 //! | deploying a service | [`record`], [`deploys`], [`steps`], [`placement`], [`running`] |
+//! | a service's settings for `simulate` | [`simulated`] |
 
 mod access;
 mod annotations;
@@ -44,6 +45,7 @@ mod salvage;
 mod schema;
 mod script;
 mod service;
+pub(crate) mod simulated;
 mod steps;
 mod stray_guards;
 mod template;

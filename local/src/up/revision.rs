@@ -33,7 +33,7 @@ pub(super) fn may_scale_out(form: Form, triggers: Option<&Triggers>) -> bool {
 }
 
 /// The template's settings, with the flags as their defaults.
-fn given(template: &Template, may_scale_out: bool, defaults: &Defaults) -> Given {
+pub(super) fn given(template: &Template, may_scale_out: bool, defaults: &Defaults) -> Given {
     let mut given = Given::default();
     if may_scale_out {
         given.set(&settings::MAX_SCALE, settings::usual_max_scale());
@@ -99,7 +99,7 @@ pub(super) fn unheeded(
 }
 
 /// The resource that it scales on in place of request load, and the target if it has one.
-fn resource(template: &Template) -> Option<(Resource, Option<ResourceTarget>)> {
+pub(super) fn resource(template: &Template) -> Option<(Resource, Option<ResourceTarget>)> {
     let annotations = &template.annotations;
     let target = keys::TARGET.find(annotations).and_then(|(_, target)| knative::text::float(target).ok());
     match without_cluster::metric(annotations).as_str() {

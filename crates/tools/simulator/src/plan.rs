@@ -5,8 +5,10 @@ use crate::load::{Profile, Trace, Unit};
 use crate::model::{STEPS, Simulation};
 use crate::report::Report;
 use crate::scenario::document::{self, Document, Origin};
-use crate::scenario::{Scenario, manifest, scaling, values};
+use crate::scenario::{Scenario, apps, manifest, scaling, values};
 use crate::text::quote;
+use input::error::Errors;
+use input::field::Field;
 use input::printable;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -27,14 +29,15 @@ pub struct Input {
     pub set: Vec<(&'static str, String)>,
     /// Each is `KEY=A,B,C`. Every combination is run.
     pub sweep: Vec<String>,
+    /// Without it, the scenario cannot be a file of `up`.
+    pub read_apps: Option<apps::Reader>,
 }
 
 /// The validated runs.
 #[derive(Debug)]
 pub struct Plan {
     name: String,
-    /// Each run's label and settings.
-    runs: Vec<(String, Document)>,
+    runs: Vec<Run>,
     /// Each run's length in seconds.
     lengths: Vec<usize>,
     source: Source,
@@ -42,6 +45,9 @@ pub struct Plan {
     profile: Profile,
     load_varies: bool,
 }
+
+/// A run's swept keys as `KEY=VALUE`, and all its settings.
+type Run = (Vec<String>, Document);
 
 /// Where the load comes from.
 #[derive(Debug)]
@@ -83,7 +89,7 @@ impl Plan {
         let file = input.scenario.as_ref().or(input.trace.as_ref()).and_then(|path| path.file_stem());
         let name =
             document.or("name", file.unwrap_or("scenario".as_ref()).to_string_lossy().into_owned(), values::text)?;
-        let runs = input.sweep.iter().try_fold(vec![(String::new(), document)], |runs, sweep| expand(&runs, sweep))?;
+        let runs = input.sweep.iter().try_fold(vec![(Vec::new(), document)], |runs, sweep| expand(&runs, sweep))?;
         let first = &runs[0].1;
         let differs = |section| runs.iter().any(|(_, run)| !run.agrees_with(first, section, "load.scale"));
         let load_varies = differs("load") || differs("duration");
@@ -108,7 +114,7 @@ impl Plan {
         let longest = self.lengths.iter().copied().max().unwrap_or(0);
         let mut report = Report::new(&self.name, longest, self.profile.notes.clone());
         let mut steps: u64 = 0;
-        for (label, document) in &self.runs {
+        for (swept, document) in &self.runs {
             let scenario = Arc::new(self.scenario(document).map_err(InputError::into_message)?);
             let mut simulation = Simulation::new(scenario.clone());
             while simulation.step() {
@@ -117,7 +123,7 @@ impl Plan {
                     progress(steps / STEPS);
                 }
             }
-            report.add(label, document.values(), &scenario, simulation);
+            report.add(swept, document.values(), &scenario, simulation);
         }
         Ok(report)
     }
@@ -143,12 +149,18 @@ impl Source {
 /// Reads a scenario, or the settings of a service with notes on what the model lacks.
 fn settings(path: &Path, input: &Input) -> Result<(Document, Vec<String>), InputError> {
     let file = path.display().to_string();
+    let wanted = input.set.iter().rev().find_map(|(_, setting)| setting.strip_prefix("load.service="));
+    if let Some(reader) = input.read_apps.filter(|_| path.is_dir()) {
+        return apps::read(path, reader, wanted);
+    }
     let text = input::read_text(path, SCENARIO_MIB_MAX).map_err(|error| format!("cannot read {file}: {error}"))?;
     let roots = document::trees(&file, &text)?;
-    if !manifest::is_manifest(path, &roots) {
-        return Ok((Document::of(&file, roots)?, Vec::new()));
+    let has = |key| roots.iter().any(|root| Field::root(root, path, &Errors::default()).get(key).exists());
+    match input.read_apps {
+        Some(reader) if has("apps") => apps::read(path, reader, wanted),
+        _ if has("kind") => manifest::read(path, &roots, wanted),
+        _ => Ok((Document::of(&file, roots)?, Vec::new())),
     }
-    manifest::read(path, &roots, input.set.iter().rev().find_map(|(_, setting)| setting.strip_prefix("load.service=")))
 }
 
 /// Makes room for `--trace`. The duration and the unit of a removed load do not describe the trace,
@@ -165,7 +177,7 @@ fn remove_load(document: &mut Document) -> Result<Option<Unit>, InputError> {
 }
 
 /// Multiplies the runs by the values of one sweep.
-fn expand(runs: &[(String, Document)], sweep: &str) -> Result<Vec<(String, Document)>, InputError> {
+fn expand(runs: &[Run], sweep: &str) -> Result<Vec<Run>, InputError> {
     let parts =
         sweep.split_once('=').map(|(key, list)| (key.trim(), list.split(',').map(str::trim).collect::<Vec<_>>()));
     let Some((key, list)) = parts.filter(|(_, list)| !list.contains(&"")) else {
@@ -178,11 +190,11 @@ fn expand(runs: &[(String, Document)], sweep: &str) -> Result<Vec<(String, Docum
         return Err(InputError::Flag(format!("--sweep: {} is swept twice", quote(key))));
     }
     let mut expanded = Vec::new();
-    for (label, document) in runs {
+    for (swept, document) in runs {
         for value in &list {
             let mut document = document.clone();
             document.set(key, value, &SWEEP)?;
-            expanded.push((printable(format!("{label} {key}={value}").trim_start()), document));
+            expanded.push(([&swept[..], &[printable(&format!("{key}={value}"))]].concat(), document));
         }
     }
     Ok(expanded)

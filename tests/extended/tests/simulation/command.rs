@@ -123,6 +123,91 @@ fn a_service_or_a_scaled_service_gives_the_settings() {
 }
 
 #[test]
+fn an_app_has_the_settings_that_up_gives_it() {
+    let folder = Folder::new();
+    folder.write("load.csv", "time,rps\n0,300\n60,0\n600,0\n");
+    let load = "--trace load.csv --set request-duration=1s --set cpu-per-request=10ms";
+    for (keys, scenario) in [
+        ("", "max-scale: 1"),
+        ("min-scale: 2", "min-scale: 2, max-scale: 10"),
+        ("app-port: 9000, container-concurrency: 200", "max-scale: 1, container-concurrency: 200"),
+        (
+            "<<: *small, sleep-after: 2m, doze: 1m",
+            "max-scale: 3, container-concurrency: 150, sleep-after: 2m, doze: 1m",
+        ),
+        ("max-scale: 9, metric: rps, target: 80, window: 20s", "max-scale: 9, metric: rps, target: 80, window: 20s"),
+        ("max-scale: 9, target-utilization-percentage: 50%", "max-scale: 9, target-utilization-percentage: 50"),
+        ("max-scale: 9, metric: cpu, target: 400m, cpu-request: 500m", "max-scale: 9, metric: cpu, cpu-request: 500m"),
+    ] {
+        let small = "x-small: &small {max-scale: 3, container-concurrency: 150}";
+        folder.write("apps.yaml", format!("{small}\napps: {{shop: {{command: ./shop, {keys}}}}}\n"));
+        folder.write("plain.yaml", format!("{{{scenario}}}"));
+        let [app, plain] = ["apps.yaml", "plain.yaml"].map(|file| {
+            let mut run = folder.runs(&format!("{file} {load}")).remove(0);
+            run["settings"].take();
+            run
+        });
+        assert_eq!(app, plain, "{keys}");
+    }
+}
+
+#[test]
+fn an_app_is_chosen_by_name_and_its_mistakes_and_unmodelled_keys_are_named() {
+    let folder = Folder::new();
+    folder.write("load.csv", "time,rps\n0,1\n60,0\n");
+    fs::create_dir(folder.0.path().join("apps")).unwrap();
+    let apps = "apps:\n  shop: {command: ./shop, quiet-after: 1m, needs: [db]}\n  db: {command: ./db, worker: true}\n  \
+        typo: {command: ./typo, max-scal: 3}\n  heavy: {command: ./heavy, max-scale: 2, metric: memory, target: 100}\n";
+    folder.write("apps/all.yaml", apps);
+    folder.write("stray.yaml", "apps: {shop: {command: ./shop}}\nduration: 1h\n");
+    for (arguments, code, message) in [
+        ("apps/all.yaml", 1, "choose a service with --service: `db`, `heavy`, `shop`, `typo`"),
+        ("apps/all.yaml --service blog", 1, "choose a service with --service"),
+        ("apps/all.yaml --service shop", 0, "all.yaml:2: apps.shop: `quiet-after` is not simulated"),
+        ("apps --service shop", 0, "`needs` is not simulated"),
+        ("apps --service typo", 1, "all.yaml:4: apps.typo.max-scal: unknown field"),
+        ("apps --service heavy", 1, "it scales on memory, which is not simulated"),
+        ("stray.yaml", 1, "stray.yaml:2: duration: unknown field"),
+    ] {
+        let output = folder.run(&format!("{arguments} --trace load.csv"));
+        let error = String::from_utf8(output.stderr).unwrap();
+        assert!(output.status.code() == Some(code) && error.contains(message), "{arguments}: {error}");
+    }
+}
+
+#[test]
+fn the_runs_of_a_sweep_share_one_baseline_so_the_cheapest_saves_most() {
+    let folder = Folder::new();
+    for sweep in ["container-concurrency=40,5,10", "max-scale=1,9,2", "target=10,4", "load.scale=1,2"] {
+        let arguments = format!("s.yaml --sweep {sweep}");
+        let runs = folder.runs(&arguments);
+        let pods = runs[0]["always_on_pods"].as_f64().unwrap();
+        for run in &runs {
+            let saved = 1.0 - run["pod_seconds"].as_f64().unwrap() / (pods * 600.0);
+            assert!((run["saved_share"].as_f64().unwrap() - saved).abs() < 1e-5, "{sweep}: {run}");
+            assert_eq!(run["always_on_pods"], pods as u64, "{sweep}");
+        }
+        let text = String::from_utf8(folder.run(&arguments).stdout).unwrap();
+        assert!(text.contains(&format!("Saved is against {pods} pods always on")), "{text}");
+    }
+}
+
+/// A page's 500 quick requests, and its WebSocket, which is the last line of the log.
+#[test]
+fn a_tab_that_stays_open_in_the_log_saves_nothing() {
+    let folder = Folder::new();
+    let line = |time: &str, rest: &str| format!("{{\"time\":\"2026-05-04T{time}.000Z\",\"method\":\"GET\",{rest}}}\n");
+    let activator = (r#""duration_ms":5"#, line("09:00:01", r#""status":101,"duration_ms":7200000"#));
+    let sidecar = (r#""duration_seconds":0.005"#, line("11:00:01", r#""status":101,"duration_seconds":7200"#));
+    for (quick, socket) in [activator, sidecar] {
+        folder.write("access.log", line("09:00:00", quick).repeat(500) + &socket);
+        let run = folder.runs("--trace access.log --set sleep-after=1m").remove(0);
+        assert!(run["pod_seconds"].as_f64() > Some(7200.0) && run["always_on_pods"] == 1, "{run}");
+        assert!(run["saved_share"].as_f64() < Some(0.01), "{run}");
+    }
+}
+
+#[test]
 fn knatives_annotations_mean_what_they_mean_to_up() {
     const HPA: &str = "class: hpa.autoscaling.knative.dev";
     let folder = Folder::new();
@@ -298,6 +383,19 @@ fn in_chromium_the_report_draws_its_charts_and_keeps_markup_as_text() {
     let escaped = "&lt;/script&gt;&lt;!--&lt;script&gt;&lt;b&gt;x&lt;/b&gt;";
     assert!(!page.contains("<b>") && page.contains(&format!("<h1>&lt;/title&gt;{escaped}</h1>")), "{page}");
     assert!(page.contains(&format!("<div class=\"u-label\">name={escaped}</div>")), "{page}");
+}
+
+#[test]
+#[ignore = "needs Chromium"]
+fn in_chromium_a_sweep_of_three_keys_fits_a_laptop_and_keeps_its_runs_apart_on_a_phone() {
+    if let Some(name) = ["chromium", "npm"].iter().find(|name| Command::new(name).arg("--version").output().is_err()) {
+        return tests::skip(&format!("{name} is not installed"));
+    }
+    let folder = Folder::new();
+    let sweeps = "--sweep container-concurrency=5,10 --sweep target-utilization-percentage=50,90";
+    folder.runs(&format!("s.yaml {sweeps} --sweep scale-down-delay=0s,1m --html r.html"));
+    let mut script = Command::new(tests::support::repository().join("crates/tools/dashboard/web/run"));
+    assert!(script.args(["test", "report"]).arg(folder.0.path().join("r.html")).status().unwrap().success());
 }
 
 #[test]

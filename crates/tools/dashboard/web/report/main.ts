@@ -6,6 +6,8 @@ import "./report.css";
 
 interface Series {
   label: string;
+  /** A run's swept values without their keys. */
+  short?: string;
   /** An index into the palette; null for a line that belongs to no run. */
   color: number | null;
   values: number[];
@@ -90,11 +92,11 @@ function draw(chart: Chart, times: number[], parent: HTMLElement): uPlot {
   };
   // Each line repeats its last value, so that its last step has a width.
   const values = chart.series.map((series) => times.map((_, at) => series.values[at] ?? series.values[at - 1] ?? null));
-  return new uPlot(options, [times, ...(chart.lanes ? inLanes(options, values) : values)], section);
+  return new uPlot(options, [times, ...(chart.lanes ? inLanes(chart, options, values) : values)], section);
 }
 
 /** Changes a chart so that each run has a lane of its own, all at one scale. Returns the shifted values. */
-function inLanes(options: uPlot.Options, values: (number | null)[][]): (number | null)[][] {
+function inLanes(chart: Chart, options: uPlot.Options, values: (number | null)[][]): (number | null)[][] {
   const peak = Math.ceil(Math.max(1, ...values.map((lane) => Math.max(...lane.map(Number)))));
   const base = (lane: number) => values.length - 1 - lane;
   const runs = options.series.slice(1);
@@ -114,9 +116,12 @@ function inLanes(options: uPlot.Options, values: (number | null)[][]): (number |
   const label = (plot: uPlot) => {
     Object.assign(plot.ctx, { font: `${12 * uPlot.pxRatio}px system-ui, sans-serif`, fillStyle: themed("--text")() });
     Object.assign(plot.ctx, { textAlign: "left", textBaseline: "bottom" });
-    runs.forEach((series, lane) => {
+    const { left, width } = plot.bbox;
+    // Runs may differ only in their last value, so a label must never be cut.
+    const fits = chart.series.every((series) => plot.ctx.measureText(series.label).width <= width);
+    chart.series.forEach((series, lane) => {
       const top = plot.valToPos(base(lane) + LANE_FILL, "y", true);
-      if (typeof series.label === "string") plot.ctx.fillText(series.label, plot.bbox.left, top - uPlot.pxRatio);
+      plot.ctx.fillText(fits ? series.label : (series.short ?? series.label), left, top - uPlot.pxRatio, width);
     });
   };
   options.hooks = { draw: [label] };

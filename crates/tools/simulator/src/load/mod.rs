@@ -48,6 +48,15 @@ pub(crate) struct Sample {
     pub(crate) duration: f32,
 }
 
+impl Sample {
+    /// The samples of a second, or a neighbour if it has none. `all` is in order of arrival, and not empty.
+    pub(crate) fn standing_for(all: &[Sample], second: u64) -> &[Sample] {
+        let first = all.partition_point(|sample| u64::from(sample.second) < second);
+        let count = all[first..].partition_point(|sample| u64::from(sample.second) == second);
+        &all[first.min(all.len() - 1)..][..count.max(1)]
+    }
+}
+
 /// The load as the user gave it. All runs of a sweep share it.
 #[derive(Debug)]
 pub(crate) struct Profile {

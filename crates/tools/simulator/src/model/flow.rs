@@ -1,9 +1,9 @@
 //! The two models of requests behind one face: amounts per step, or single requests.
 
 use super::cluster::Cluster;
-use super::queue::Waits;
 use super::requests::{Call, Requests};
 use super::traffic::{Sums, Traffic};
+use super::waits::Waits;
 use crate::scenario::Scenario;
 use std::sync::Arc;
 
@@ -66,7 +66,7 @@ impl Flow {
     pub(super) fn finish(self, step: u64) -> Waits {
         match self {
             Flow::Amounts(traffic) => traffic.queue.finish(step),
-            Flow::Single(requests) => requests.waits,
+            Flow::Single(requests) => requests.into_waits(),
         }
     }
 }

@@ -17,6 +17,7 @@ pub(crate) mod requests;
 mod tests;
 mod times;
 mod traffic;
+mod waits;
 #[cfg(test)]
 mod wake_tests;
 mod zeroscale;

@@ -1,9 +1,10 @@
 //! The results of a run.
 
+use super::STEPS;
 use super::cluster::Cluster;
 use super::events::Event;
-use super::queue::{EPSILON, Waits};
-use super::{STEP_SECONDS, STEPS};
+use super::queue::EPSILON;
+use super::waits::Waits;
 use serde::Serialize;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -34,7 +35,7 @@ pub struct State {
     pub nodes: u32,
     /// Nodes that have booted, including draining ones.
     pub ready_nodes: u32,
-    /// Requests that wait for a slot.
+    /// Requests that wait for a pod, a slot or one of the app's workers.
     pub waiting: f64,
 }
 
@@ -108,13 +109,6 @@ impl Totals {
     pub(super) fn summary(&self, cluster: &Cluster, waits: &Waits) -> Summary {
         let seconds = |steps: u64| steps as f64 / STEPS as f64;
         let has_nodes = cluster.nodes.is_some();
-        let accepted: f64 = waits.histogram.iter().sum();
-        let total: f64 = waits.histogram.iter().enumerate().map(|(steps, amount)| steps as f64 * amount).sum();
-        let mut counted = 0.0;
-        let p99 = waits.histogram.iter().position(|amount| {
-            counted += amount;
-            counted >= accepted * 0.99
-        });
         Summary {
             pod_seconds: seconds(self.pods),
             ready_pod_seconds: seconds(self.ready_pods),
@@ -127,12 +121,12 @@ impl Totals {
             pod_starts: cluster.pod_starts,
             cold_starts: self.cold_starts,
             requests: rounded(waits.arrived),
-            waited_requests: rounded(waits.histogram.iter().skip(1).sum()),
+            waited_requests: rounded(waits.waited()),
             rejected_requests: rounded(waits.rejected),
-            wait_seconds: rounded(total * STEP_SECONDS),
-            wait_mean_seconds: rounded(total * STEP_SECONDS / accepted.max(EPSILON)),
-            wait_p99_seconds: seconds(p99.unwrap_or(0) as u64),
-            wait_max_seconds: seconds(waits.histogram.len().saturating_sub(1) as u64),
+            wait_seconds: rounded(waits.total()),
+            wait_mean_seconds: rounded(waits.mean()),
+            wait_p99_seconds: waits.p99(),
+            wait_max_seconds: waits.max(),
         }
     }
 }

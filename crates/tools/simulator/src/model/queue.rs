@@ -1,5 +1,7 @@
 //! The requests that wait for a slot, in order of arrival, and how long they have waited.
 
+use super::STEP_SECONDS;
+use super::waits::Waits;
 use std::collections::VecDeque;
 
 /// Less than this is a rounding error rather than a request.
@@ -21,25 +23,6 @@ pub(super) struct Batch {
     pub(super) amount: f64,
     /// In steps.
     pub(super) duration: f64,
-}
-
-/// What became of the requests.
-#[derive(Debug, Default)]
-pub(super) struct Waits {
-    pub(super) arrived: f64,
-    pub(super) rejected: f64,
-    /// The requests that waited for each number of steps.
-    pub(super) histogram: Vec<f64>,
-}
-
-impl Waits {
-    pub(super) fn note(&mut self, steps: u64, requests: f64) {
-        let waited = steps as usize;
-        if self.histogram.len() <= waited {
-            self.histogram.resize(waited + 1, 0.0);
-        }
-        self.histogram[waited] += requests;
-    }
 }
 
 impl Queue {
@@ -70,7 +53,7 @@ impl Queue {
         while let Some(batch) = self.batches.front_mut() {
             let taken = batch.amount.min(amount);
             if taken > EPSILON {
-                self.waits.note(step - batch.arrived, taken);
+                self.waits.note((step - batch.arrived) as f64 * STEP_SECONDS, taken);
             }
             batch.amount -= taken;
             self.len -= taken;

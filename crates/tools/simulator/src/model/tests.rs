@@ -189,3 +189,39 @@ fn near_a_pod_boundary_the_count_changes_no_more_often_than_in_knative() {
         assert!(ours <= knative, "{rate} requests/s, {arrivals}: {ours} changes against {knative}");
     }
 }
+
+/// One pod serves four requests at a time, and the others wait in the proxy, in the app, or in both.
+#[test]
+fn a_wait_counts_the_same_wherever_it_queues() {
+    let closed = "clients: closed\nload: {constant: 32}";
+    let overload = "load: {unit: rps, constant: 80}";
+    let impatient = format!("{overload}\nclient-timeout: 2s\napp-cancels: true");
+    // The overload's queue grows for ever. Half of its requests still wait at the end, and count with their wait so far.
+    for (load, mean, waiting) in [(closed, 0.7, 28.0), (overload, 15.0, 2400.0), (&impatient, 1.9, 156.0)] {
+        for queue in ["container-concurrency: 4", "app-workers: 4", "container-concurrency: 8\napp-workers: 4"] {
+            let yaml = format!("duration: 1m\npolicy: knative\nmin-scale: 1\nmax-scale: 1\n{queue}\n{load}");
+            let Outcome { summary, timeline, .. } = run(&yaml);
+            assert!((summary.wait_mean_seconds / mean - 1.0).abs() < 0.05, "{yaml}: {summary:?}");
+            assert!((timeline[59].waiting / waiting - 1.0).abs() < 0.05, "{yaml}: {:?}", timeline[59]);
+            assert!(summary.waited_requests > 0.99 * summary.requests, "{yaml}: {summary:?}");
+        }
+    }
+}
+
+/// An M/D/1 queue again, whose waits are shorter than a step.
+#[test]
+fn a_short_wait_for_a_worker_counts() {
+    let yaml = "duration: 10m\npolicy: fixed\nreplicas: 1\napp-workers: 1\nrequest-duration: 10ms\n\
+        arrivals: poisson\nload: {unit: rps, constant: 50}";
+    let summary = run(yaml).summary;
+    assert!((summary.wait_mean_seconds - 0.005).abs() < 0.0005, "{summary:?}");
+    assert!((summary.waited_requests / summary.requests - 0.5).abs() < 0.05, "{summary:?}");
+}
+
+#[test]
+fn a_request_that_waits_for_a_pod_and_then_for_a_worker_waits_once() {
+    let yaml = "duration: 1m\npod-start: 3s\napp-workers: 1\nrequest-duration: 2s\n\
+        load: {unit: rps, steps: {0s: 2, 1s: 0}}";
+    let Summary { waited_requests, wait_seconds, wait_max_seconds, .. } = run(yaml).summary;
+    assert_eq!((waited_requests, wait_seconds, wait_max_seconds), (2.0, 7.5, 4.5));
+}

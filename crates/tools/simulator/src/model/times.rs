@@ -50,19 +50,13 @@ impl RequestTimes {
                 let second = step / STEPS;
                 let before = if self.given.0 == second { self.given.1 } else { 0.0 };
                 self.given = (second, before + requests);
-                traced(samples, second, before as usize)
+                // The samples repeat if there are more requests.
+                let samples = Sample::standing_for(samples, second);
+                samples[before as usize % samples.len()].duration.into()
             }
         };
         seconds.clamp(DURATION_MIN, DURATION_MAX) * STEPS as f64
     }
-}
-
-/// The duration of a second's request number `index`. The samples repeat if there are more requests,
-/// and a second without any takes a neighbour's.
-fn traced(samples: &[Sample], second: u64, index: usize) -> f64 {
-    let first = samples.partition_point(|sample| u64::from(sample.second) < second);
-    let count = samples[first..].partition_point(|sample| u64::from(sample.second) == second);
-    samples[(first + index % count.max(1)).min(samples.len() - 1)].duration.into()
 }
 
 #[derive(Debug)]

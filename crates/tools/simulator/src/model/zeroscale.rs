@@ -142,6 +142,8 @@ impl Zeroscale {
         let activator = &mut self.activator;
         let proxied = self.path == Path::Activator;
         let mut stats = Vec::with_capacity(cluster.counts.ready as usize + 1);
+        // Connections outlast a change of the path. The pods' stats now call them proxied, so the activator must count them.
+        activator.tracked |= proxied && inside > 0.0;
         if activator.tracked {
             let announced = std::mem::take(&mut activator.announced);
             // On the direct path the activator reports zero once.

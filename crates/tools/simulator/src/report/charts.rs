@@ -60,7 +60,13 @@ pub(super) fn data(report: &Report) -> Value {
         |label: &str, color: Option<usize>, values: &[f64]| json!({"label": label, "color": color, "values": values});
     let chart = |title: &str, series: Vec<Value>| json!({"title": title, "lanes": report.runs.len() > 1 && series.len() > 1, "series": series});
     let per_run = |curve: fn(&Curves) -> &[f64]| -> Vec<Value> {
-        report.runs.iter().enumerate().map(|(index, run)| series(&run.label, Some(index), curve(&run.curves))).collect()
+        let of_run = |(index, run): (usize, &Run)| {
+            let mut series = series(&run.label(), Some(index), curve(&run.curves));
+            let values = run.swept.iter().filter_map(|setting| setting.split_once('=')).map(|(_, value)| value);
+            series["short"] = json!(Vec::from_iter(values).join(", "));
+            series
+        };
+        report.runs.iter().enumerate().map(of_run).collect()
     };
     let load = match report.runs.iter().all(|run| run.curves.load == first.load) {
         true => vec![series("load", None, &first.load)],

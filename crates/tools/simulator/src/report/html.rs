@@ -42,7 +42,7 @@ pub(super) fn page(report: &Report) -> String {
 <h1>{name}</h1>
 <p class="subtitle">Zeroscale simulation: {subtitle}</p>
 {summary}
-<p class="note">{baseline} Waited is the share of requests that waited for a pod or a slot.</p>
+<p class="note">{baseline} Waited is the share of requests that waited for a pod, a slot or a worker.</p>
 {notes}<p class="note">{resolution}Drag across a chart to zoom in, and double-click to zoom out.</p>
 <div id="charts"><noscript>The charts need JavaScript.</noscript></div>
 <h2>Settings and events</h2>
@@ -64,11 +64,13 @@ fn summary(report: &Report) -> String {
     }
     let rows = report.comparison(|figure| figure.is_compared || figure.name == "waiting time");
     let head: String = rows[0].iter().map(|name| format!("<th scope=\"col\">{name}</th>")).collect();
-    let row = |row: &Vec<String>| {
+    let row = |(run, row): (&Run, &Vec<String>)| {
+        // A long label wraps between its settings.
+        let label = Vec::from_iter(run.swept.iter().map(|setting| format!("<span>{}</span>", escape(setting))));
         let cells: String = row[1..].iter().map(|cell| format!("<td>{cell}</td>")).collect();
-        format!("<tr><th scope=\"row\">{}</th>{cells}</tr>\n", escape(&row[0]))
+        format!("<tr><th scope=\"row\">{}</th>{cells}</tr>\n", label.join(" "))
     };
-    let body: String = rows[1..].iter().map(row).collect();
+    let body: String = report.runs.iter().zip(&rows[1..]).map(row).collect();
     format!(
         "<div class=\"wide\" tabindex=\"0\"><table id=\"runs\">\n<thead><tr>{head}</tr></thead>\n<tbody>\n{body}</tbody></table></div>"
     )
@@ -87,7 +89,7 @@ fn details(run: &Run) -> String {
     format!(
         "<details><summary>{}</summary><div>\n<table><caption>Settings in the scenario</caption>\n{settings}</table>\n\
          <table><caption>Events</caption>\n{events}</table>\n</div></details>\n",
-        escape(&run.label)
+        escape(&run.label())
     )
 }
 

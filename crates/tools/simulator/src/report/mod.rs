@@ -28,7 +28,8 @@ pub struct Report {
 
 #[derive(Debug)]
 struct Run {
-    label: String,
+    /// Each swept key with its value, as `KEY=VALUE`.
+    swept: Vec<String>,
     policy: &'static str,
     settings: BTreeMap<String, String>,
     summary: Summary,
@@ -36,20 +37,26 @@ struct Run {
     doze: Option<(f64, f64)>,
     /// Set if the scenario follows single requests.
     calls: Option<Calls>,
-    /// The pods and the pod-seconds of the service if it were always on.
-    always_on: (u32, f64),
+    seconds: usize,
+    /// The same for all runs of a report.
+    always_on_pods: u32,
     events: Vec<Event>,
     curves: Curves,
 }
 
 impl Run {
+    fn label(&self) -> String {
+        if self.swept.is_empty() { self.policy.to_owned() } else { self.swept.join(" ") }
+    }
+
     fn dozing(&self) -> f64 {
         self.doze.map_or(0.0, |(dozing, _)| dozing)
     }
 
     /// The share of the always-on pod-seconds that it saves. It is negative if it costs more.
     fn saved(&self) -> f64 {
-        share(self.always_on.1 - self.priced(), self.always_on.1)
+        let always_on = f64::from(self.always_on_pods) * self.seconds as f64;
+        share(always_on - self.priced(), always_on)
     }
 
     fn waited(&self) -> f64 {
@@ -85,7 +92,13 @@ impl Report {
         Report { name: name.to_owned(), seconds, notes, runs: Vec::new() }
     }
 
-    pub(crate) fn add(&mut self, label: &str, settings: Vec<(String, String)>, scenario: &Scenario, run: Simulation) {
+    pub(crate) fn add(
+        &mut self,
+        swept: &[String],
+        settings: Vec<(String, String)>,
+        scenario: &Scenario,
+        run: Simulation,
+    ) {
         let dozing_seconds = run.dozing_seconds();
         let calls = run.calls().map(Calls::of);
         let events = run.events().to_vec();
@@ -109,19 +122,20 @@ impl Report {
         };
         self.notes.extend(limit.filter(|note| !self.notes.contains(note)));
         let curves = Curves::new(scenario, &outcome.timeline, self.seconds);
-        let label = if label.is_empty() { policy } else { label }.to_owned();
         let priced = outcome.summary.pod_seconds - dozing_seconds * (1.0 - scenario.doze_cost);
         let doze = (!scenario.service.doze.is_zero()).then_some((dozing_seconds, priced));
-        let pods = baseline::pods(scenario);
-        let always_on = (pods, f64::from(pods) * scenario.load.seconds.len() as f64);
+        // With a baseline for each run, the dearest could seem to save most.
+        let always_on_pods = self.always_on_pods().max(baseline::pods(scenario));
+        self.runs.iter_mut().for_each(|run| run.always_on_pods = always_on_pods);
         self.runs.push(Run {
-            label,
+            swept: swept.to_vec(),
             policy,
             settings,
             summary: outcome.summary,
             doze,
             calls,
-            always_on,
+            seconds: scenario.load.seconds.len(),
+            always_on_pods,
             events,
             curves,
         });
@@ -137,7 +151,7 @@ impl Report {
         let mut lines = vec![format!("{}: {}", self.name, self.subtitle()), String::new()];
         if with_events {
             for run in &self.runs {
-                lines.extend((self.runs.len() > 1).then(|| run.label.clone()));
+                lines.extend((self.runs.len() > 1).then(|| run.label()));
                 lines
                     .extend(run.events.iter().map(|Event { at, kind }| format!("{:>12}  {kind}", text::duration(*at))));
                 lines.push(String::new());
@@ -163,10 +177,10 @@ impl Report {
     pub fn json(&self, with_events: bool) -> String {
         let run = |run: &Run| {
             let mut object = json!(run.summary);
-            object["label"] = json!(run.label);
+            object["label"] = json!(run.label());
             object["policy"] = json!(run.policy);
             object["settings"] = json!(run.settings);
-            object["always_on_pods"] = json!(run.always_on.0);
+            object["always_on_pods"] = json!(run.always_on_pods);
             object["saved_share"] = json!(run.saved());
             object["waited_share"] = json!(run.waited());
             if self.has_doze() {
@@ -202,15 +216,18 @@ impl Report {
         }
     }
 
+    fn always_on_pods(&self) -> u32 {
+        self.runs.first().map_or(1, |run| run.always_on_pods)
+    }
+
     /// Says what "saved" is measured against.
     fn baseline(&self) -> String {
-        let pods = || self.runs.iter().map(|run| run.always_on.0);
-        let pods = match (pods().min().unwrap_or(1), pods().max().unwrap_or(1)) {
-            (1, 1) => "1 pod".to_owned(),
-            (least, most) if least == most => format!("{most} pods"),
-            (least, most) => format!("{least} to {most} pods, by run,"),
+        let pods = match self.always_on_pods() {
+            1 => "1 pod".to_owned(),
+            pods => format!("{pods} pods"),
         };
-        format!("Saved is against {pods} always on, sized for the busiest minute.")
+        let runs = if self.runs.len() > 1 { " of any run" } else { "" };
+        format!("Saved is against {pods} always on, sized for the busiest minute{runs}.")
     }
 
     fn figures(&self) -> impl Iterator<Item = &'static Figure> {
@@ -231,7 +248,7 @@ impl Report {
         let row = |first: &str, cell: &dyn Fn(&Figure) -> String| -> Vec<String> {
             [first.to_owned()].into_iter().chain(self.figures().filter(|figure| shown(figure)).map(cell)).collect()
         };
-        let runs = self.runs.iter().map(|run| row(&run.label, &|figure| (figure.text)(run)));
+        let runs = self.runs.iter().map(|run| row(&run.label(), &|figure| (figure.text)(run)));
         [row("run", &|figure| figure.name.to_owned())].into_iter().chain(runs).collect()
     }
 }

@@ -9,6 +9,7 @@ use crate::text::quote;
 use input::dialect::Dialect;
 use input::error::Error;
 use input::yaml::{Node, Value};
+use model::settings::Platform;
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
@@ -18,6 +19,8 @@ pub(crate) struct Document {
     entries: BTreeMap<String, Entry>,
     /// It is from a manifest, whose service `--service` names.
     pub(crate) is_chosen_by_service: bool,
+    /// Whose defaults apply, if not the simulator's.
+    pub(crate) platform: Option<Platform>,
 }
 
 #[derive(Clone, Debug)]
@@ -46,7 +49,7 @@ impl Origin {
 
 impl Document {
     pub(crate) fn new(file: &str) -> Document {
-        Document { file: file.to_owned(), entries: BTreeMap::new(), is_chosen_by_service: false }
+        Document { file: file.to_owned(), ..Document::default() }
     }
 
     pub(crate) fn parse(file: &str, text: &str) -> Result<Document, InputError> {

@@ -21,11 +21,6 @@ const NOT_MODELLED: [&str; 2] = ["triggers", "scaling.metrics"];
 const ANNOTATIONS_NOT_MODELLED: [&str; 4] =
     ["zeroscale.dev/triggers", "zeroscale.dev/worker", "zeroscale.dev/quiet-after", "zeroscale.dev/busy-cpu"];
 
-/// Whether the documents are Kubernetes objects, and not a scenario.
-pub(crate) fn is_manifest(file: &Path, roots: &[Node]) -> bool {
-    roots.iter().any(|root| Field::root(root, file, &Errors::default()).get("kind").exists())
-}
-
 /// The settings, and notes on what is left out. `wanted` chooses among several services.
 pub(crate) fn read(file: &Path, roots: &[Node], wanted: Option<&str>) -> Result<(Document, Vec<String>), InputError> {
     let errors = Errors::default();

@@ -1,5 +1,6 @@
 //! The settings of one run, and how they are read from a scenario file.
 
+pub mod apps;
 pub(crate) mod distribution;
 pub(crate) mod document;
 pub(crate) mod habits;

@@ -83,7 +83,7 @@ fn revision(document: &Document, unit: Unit) -> Result<ServiceSpec, InputError> 
             given.set(setting, value);
         }
     }
-    let (mut spec, problems) = given.resolve("load", Platform::Simulator);
+    let (mut spec, problems) = given.resolve("load", document.platform.unwrap_or(Platform::Simulator));
     let error =
         |problem: &Problem| document.error(problem.setting.name, problem.message(|bound| bound.name.to_owned()));
     problems.first().map_or(Ok(()), |problem| Err(error(problem)))?;

@@ -13,6 +13,8 @@ pub(super) struct Arrivals {
     /// The Unix time of the first count.
     first: i64,
     counts: VecDeque<u32>,
+    /// The Unix time of the last second that a request is known to last into.
+    last_open: Option<i64>,
     durations: Durations,
 }
 
@@ -36,6 +38,7 @@ impl Arrivals {
         *count = count.saturating_add(1);
         if let Some(duration) = duration {
             self.durations.add(at, duration);
+            self.last_open = self.last_open.max(Some(second + duration as i64));
         }
         Ok(())
     }
@@ -45,10 +48,13 @@ impl Arrivals {
     }
 
     /// `source` completes "Read 5 requests from".
-    pub(super) fn finish(self, source: &str) -> Result<Profile, Error> {
+    pub(super) fn finish(mut self, source: &str) -> Result<Profile, Error> {
         if self.counts.is_empty() {
             return Err(Error::new("found no requests"));
         }
+        // A connection may stay open long after the last arrival, and its pod with it.
+        let open = self.last_open.map_or(0, |last| (last + 1 - self.first) as usize);
+        self.counts.resize(open.min(SECONDS_MAX).max(self.counts.len()), 0);
         let total: u64 = self.counts.iter().copied().map(u64::from).sum();
         let span = text::duration(Duration::from_secs(self.counts.len() as u64));
         let mut notes = vec![format!("Read {total} requests from {source}, over {span}.")];

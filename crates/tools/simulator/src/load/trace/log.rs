@@ -33,6 +33,8 @@ struct Json<'a> {
     request: Option<&'a RawValue>,
     method: Option<IgnoredAny>,
     duration_ms: Option<&'a RawValue>,
+    /// The second name is our sidecar's. Both come with the time of the request's end.
+    #[serde(alias = "duration_seconds")]
     request_time: Option<&'a RawValue>,
     #[serde(rename = "Duration")]
     nanoseconds: Option<&'a RawValue>,
@@ -59,7 +61,7 @@ struct Request<'a> {
     duration: Option<f64>,
     /// The line has a duration that cannot be read without its unit.
     lacks_unit: bool,
-    /// nginx and Caddy log the time at which a request ended.
+    /// nginx, Caddy and our sidecar log the time at which a request ended.
     time_is_end: bool,
     /// The route and the backend.
     names: [&'a str; 2],

@@ -1,10 +1,12 @@
 //! The duration of a single request, as logs and CSV files write it.
 
+use crate::load::SECONDS_MAX;
+
 /// The names of each unit, and its seconds. The first name is the one that `load.duration-unit` takes.
 pub(super) const UNITS: [(&str, f64); 4] =
     [("ms,millis,milliseconds", 1e-3), ("s,sec,secs,seconds", 1.0), ("us,µs,microseconds", 1e-6), ("ns", 1e-9)];
 /// The seconds that a request can take. A number beyond them is something else.
-pub(super) const SECONDS: std::ops::Range<f64> = 0.0..1e6;
+pub(super) const SECONDS: std::ops::Range<f64> = 0.0..SECONDS_MAX as f64;
 
 /// The choices of `load.duration-unit`, the longest first.
 pub(super) fn short_units() -> [(&'static str, f64); 4] {

@@ -155,7 +155,7 @@ fn every_log_gives_its_requests_in_every_encoding() {
 #[test]
 fn a_request_arrives_its_duration_before_its_end() {
     let text = "app,func,end_timestamp,duration\na,f,10.5,10\na,f,3,1\nb,g,20,1\n";
-    assert_eq!(parse(text, &of_service("a")).unwrap().values, [1.0, 0.0, 1.0]);
+    assert_eq!(parse(text, &of_service("a")).unwrap().values, [&[1.0, 0.0, 1.0], &[0.0; 8][..]].concat());
     assert_eq!(error(text, &of_service("c")), "f: no service `c`; the trace has `a`, `b`");
     assert_eq!(totals("time,path\n23:59:59,/\n00:00:01,/\n23:59:58,/\n", &Options::default()), (3.0, 4, None));
 }

@@ -82,8 +82,10 @@ impl Requests {
         let fails =
             index < failing_pods as usize && failures.during.contains(&self.now) && self.random.uniform() < share;
         if fails || attempt.kind == RequestKind::Broken || self.model.app.sheds && !has_worker {
+            self.note_wait(key);
             self.after(ERROR_TIME, Event::Respond(key, true));
         } else if attempt.kind == RequestKind::LongPoll {
+            self.note_wait(key);
             self.after(attempt.work, Event::Respond(key, false));
         } else {
             self.pods[index].backlog.push_back(key);
@@ -103,6 +105,7 @@ impl Requests {
             request.has_worker = true;
             self.pods[pod].busy_workers += 1;
             let Attempt { work, kind, .. } = request.attempt;
+            self.note_wait(key);
             if kind == RequestKind::Stream {
                 self.after(0.0, Event::Head(key));
             }

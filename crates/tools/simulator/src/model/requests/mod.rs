@@ -13,9 +13,9 @@ mod proxy;
 pub use clients::{Call, End};
 
 use super::cluster::Cluster;
-use super::queue::Waits;
 use super::times::RequestTimes;
 use super::traffic::Sums;
+use super::waits::Waits;
 use super::{BEGINS, STEP_SECONDS};
 use crate::random::Random;
 use crate::scenario::Scenario;
@@ -53,7 +53,9 @@ pub(super) struct Requests {
     /// Requests that have one of the activator's slots, and a client.
     served: usize,
     pub(super) sums: Sums,
-    pub(super) waits: Waits,
+    /// When each request arrived whose client waits for the app to begin, wherever it queues.
+    waiting: BTreeMap<Key, f64>,
+    waits: Waits,
     pub(super) calls: Vec<Call>,
 }
 
@@ -101,6 +103,7 @@ impl Requests {
             seen: (u64::MAX, 0),
             served: 0,
             sums: Sums::default(),
+            waiting: BTreeMap::new(),
             waits: Waits::default(),
             calls: Vec::new(),
             scenario,
@@ -109,12 +112,25 @@ impl Requests {
     }
 
     pub(super) fn waiting(&self) -> f64 {
-        self.gates[ACTIVATOR].admission.waiting() as f64
+        self.waiting.len() as f64
     }
 
     /// The requests whose clients wait, at pods or in the queue.
     pub(super) fn inside(&self) -> f64 {
-        self.waiting() + self.served as f64
+        (self.gates[ACTIVATOR].admission.waiting() + self.served) as f64
+    }
+
+    /// Requests that still wait count with their wait so far.
+    pub(super) fn into_waits(mut self) -> Waits {
+        self.waiting.values().for_each(|arrived| self.waits.note(self.now - arrived, 1.0));
+        self.waits
+    }
+
+    /// The app begins with a request, or its client gets a refusal or leaves. Only the first of these counts.
+    fn note_wait(&mut self, key: Key) {
+        if let Some(arrived) = self.waiting.remove(&key) {
+            self.waits.note(self.now - arrived, 1.0);
+        }
     }
 
     /// Advances by one step and returns the requests that arrived.

@@ -7,7 +7,6 @@
 use super::clients::{Attempt, End};
 use super::gate::{ACTIVATOR, Passage, Place};
 use super::{Event, Request, Requests, moment};
-use crate::model::steps;
 use crate::scenario::overload::{Disconnect, RequestKind, Route};
 use policy::admission::abandoned::HOLDS_WITHOUT_LIMIT_MAX;
 use policy::admission::admit::{Claim, PodKey, Slot, Verdict};
@@ -27,6 +26,7 @@ impl Requests {
             has_head: false,
             has_client: true,
         });
+        self.waiting.insert(key, self.now);
         if attempt.timeout.is_finite() {
             self.after(attempt.timeout, Event::ClientTimeout(key));
         }
@@ -73,7 +73,13 @@ impl Requests {
                 gate.queued.insert(ticket, key);
                 self.after(self.scenario.requests.wait_limit.as_secs_f64(), Event::WaitLimit(key));
             }
-            Verdict::Refuse(_) => self.refuse(key),
+            Verdict::Refuse(_) => {
+                // Refusals at the door would make the waits of the others look short.
+                if request.passages.is_empty() {
+                    self.waiting.remove(&key);
+                }
+                self.refuse(key);
+            }
         }
     }
 
@@ -103,12 +109,11 @@ impl Requests {
         let Some(passage) = request.passages.last_mut() else { return };
         passage.place = Place::Running(slot);
         passage.granted = granted;
-        let Passage { gate, arrived, .. } = *passage;
+        let gate = passage.gate;
         if gate != ACTIVATOR {
             let pod = self.pods.iter().position(|pod| pod.gate == Some(gate));
             return pod.into_iter().for_each(|pod| self.deliver(key, pod));
         }
-        self.waits.note(steps(self.now - arrived), 1.0);
         self.sums.started += 1.0;
         self.sums.responses.arrived += 1;
         self.served += 1;
@@ -121,6 +126,7 @@ impl Requests {
     }
 
     fn refuse(&mut self, key: Key) {
+        self.note_wait(key);
         self.release(key);
         let Some(request) = self.requests.remove(key) else { return };
         self.waits.rejected += 1.0;
@@ -135,6 +141,7 @@ impl Requests {
     }
 
     pub(super) fn client_leaves(&mut self, key: Key) {
+        self.note_wait(key);
         let Some(request) = self.requests.get(key) else { return };
         if self.model.has_rules {
             for (passage, slot, granted) in waited_for(request, self.has_direct_callers()) {
@@ -230,9 +237,6 @@ impl Requests {
             Place::Queued(ticket) => {
                 gate.queued.remove(&ticket);
                 gate.admission.abandon(ticket, &mut gate.woken);
-                if is_activator {
-                    self.waits.note(steps(self.now - passage.arrived), 1.0);
-                }
             }
             Place::Running(slot) => {
                 gate.admission.release(slot, &mut gate.woken);
