@@ -33,6 +33,7 @@ mod sidecar;
 use crate::proxy::ProxyService;
 pub use config::Config;
 pub use readiness::{Check, Readiness};
+use tokio::runtime::Handle;
 
 use http_proxy::message::headers::NamePeer;
 use http_proxy::net::tls::Acceptor;
@@ -112,12 +113,14 @@ pub async fn run(mut config: Config, sockets: Sockets, links: Links, shutdown: S
     let Sockets { serving, serving_tls, admin, user_metrics, autometric, lease } = sockets;
     let sidecar = Arc::new(Sidecar::new(config, links.observer.clone()));
     let main_port = serve_main(&sidecar, serving, serving_tls, links.worker.clone(), &shutdown);
-    run_until_drained(&sidecar, main_port, SidePorts { admin, user_metrics, autometric, lease }, links, &shutdown)
-        .await;
+    let side_ports = SidePorts { admin, user_metrics, autometric, lease };
+    run_until_drained(&sidecar, main_port, side_ports, links, Handle::current(), &shutdown).await;
 }
 
 /// Creates a sidecar without a main port. Returns what its activator calls, and the counterpart of [`run`], which must
 /// run on the thread of `links.worker`.
+///
+/// Its reports are made on the current thread. If that is the autoscaler's, they wake no other.
 pub fn embed(
     config: Config,
     lease: Option<std::net::TcpListener>,
@@ -128,13 +131,15 @@ pub fn embed(
     let config = Config { embedded: true, name_peer: NamePeer::Never, ..config };
     let sidecar = Arc::new(Sidecar::new(config, links.observer.clone()));
     let callee = ProxyService::new(sidecar.clone()).callee(links.worker.clone());
+    let reporter = Handle::current();
     let running = async move {
         let lease = lease.map(TcpListener::from_std).transpose().inspect_err(|_| sidecar.connections.stop())?;
         let calls = async {
             drain::wait_until_port_may_close(&sidecar, &shutdown).await;
             sidecar.connections.drain();
         };
-        run_until_drained(&sidecar, calls, SidePorts { lease, ..SidePorts::default() }, links, &shutdown).await;
+        let side_ports = SidePorts { lease, ..SidePorts::default() };
+        run_until_drained(&sidecar, calls, side_ports, links, reporter, &shutdown).await;
         Ok(())
     };
     (callee, running)
@@ -155,6 +160,7 @@ async fn run_until_drained(
     main_port: impl Future<Output = ()>,
     side_ports: SidePorts,
     links: Links,
+    reporter: Handle,
     shutdown: &Shutdown,
 ) {
     let latest_report = Arc::new(Latest::new(&sidecar.config.pod));
@@ -165,7 +171,8 @@ async fn run_until_drained(
         let sidecar = sidecar.clone();
         async move { sidecar.app.move_to_preferred().await }
     });
-    let reporting = critical::spawn("report", report::run(sidecar.clone(), latest_report.clone(), links.stats));
+    let reporting =
+        reporter.spawn(critical::watch("report", report::run(sidecar.clone(), latest_report.clone(), links.stats)));
     let side_ports = spawn_side_ports(sidecar, &latest_report, side_ports);
 
     let serving = async {

@@ -14,6 +14,7 @@ use queue_proxy::process_log::ProcessLog;
 use queue_proxy::{Links, Sockets};
 use request_telemetry::config::Metrics;
 use request_telemetry::{Component, Sending, Setup};
+use runtime::alarm::Alarm;
 use runtime::cgroup;
 use runtime::config::env::help_or_version;
 use runtime::net::fds::{self, Budget};
@@ -100,7 +101,7 @@ async fn serve(Startup { settings, warnings }: Startup) -> ExitCode {
     // The rest is for the program, the kernel's sockets and what the allocator keeps.
     memory::set_limit(cgroup::memory_limit().unwrap_or_else(|| cgroup::machine_bytes() / 4) / 16 * 11);
     let shutdown = Shutdown::new();
-    let worker = Worker::here(&shutdown, fd_budget);
+    let worker = Worker::with_alarm(&shutdown, fd_budget, Alarm::new());
     let links = Links { stats: None, observer: telemetry.observer.clone(), worker };
     let quiet_period = settings.config.drain.quiet;
     let mut running = std::pin::pin!(queue_proxy::run(settings.config, sockets, links, shutdown.clone()));

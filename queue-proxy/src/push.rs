@@ -10,6 +10,7 @@ use http_proxy::protocol::grpc::{Call, Link};
 use model::duration;
 use proto::push::PUSH;
 use proto::stats::{WireStatMessage, WireStatMessages};
+use runtime::alarm::Alarm;
 use runtime::backoff::Backoff;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -74,6 +75,7 @@ impl Push {
     async fn push_to_all_replicas(self) {
         // Each task has a `JoinSet` of its own, which aborts the task when the address is removed.
         let mut tasks = BTreeMap::<SocketAddr, JoinSet<()>>::new();
+        let alarm = Alarm::new();
         loop {
             match resolve(&self.receiver).await {
                 Ok(replicas) => {
@@ -86,7 +88,7 @@ impl Push {
                     tracing::debug!(%error, "cannot resolve ZEROSCALE_STATS_ADDR; keeping the last addresses")
                 }
             }
-            sleep(RESOLVE_INTERVAL).await;
+            alarm.after(RESOLVE_INTERVAL).await;
         }
     }
 

@@ -58,6 +58,7 @@ pub(crate) async fn run(actions: Actions) {
     };
     let any_is_watched = |snapshot: &Arc<Snapshot>| snapshot.revisions.values().any(|view| is_watched(view));
     let mut pods = BTreeMap::<PodName, Quiet>::new();
+    let mut ticks = clock::ticks(SAMPLE_EVERY, Duration::ZERO);
     while snapshots.wait_for(any_is_watched).await.is_ok() {
         let snapshot = snapshots.borrow().clone();
         let mut earlier = std::mem::take(&mut pods);
@@ -90,7 +91,7 @@ pub(crate) async fn run(actions: Actions) {
                 }
             }
         }
-        tokio::time::sleep(SAMPLE_EVERY).await;
+        ticks.tick().await;
     }
 }
 

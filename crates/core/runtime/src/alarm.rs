@@ -1,8 +1,9 @@
-//! A timer that wakes the process exactly once, for per-second work in an otherwise idle process. It also
-//! resolves less than a millisecond.
+//! A timer for work that recurs on a thread that serves requests. It also resolves less than a millisecond.
 //!
-//! Tokio's timers wake twice for a deadline more than 64 ms away. That would double the wake-ups of
-//! an idle sidecar, and a node may run hundreds.
+//! - While any of Tokio's timers is pending, the kernel sets and cancels one of its own at each wait for a socket.
+//!   Below saturation, that is some 3 % of a request's CPU time.
+//! - Tokio's timers wake twice for a deadline more than 64 ms away. That would double the wake-ups of an idle sidecar,
+//!   and a node may run hundreds.
 
 use rustix::io::read;
 use rustix::time::{

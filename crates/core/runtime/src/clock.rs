@@ -103,9 +103,34 @@ pub fn ticks(period: Duration, after: Duration) -> Interval {
     ticks
 }
 
+/// Rounds a pause so that it ends at the nearest start of a second, as the [`ticks`] of the reporters do. One of less
+/// than a second stays as it is.
+pub fn to_start_of_second(pause: Duration) -> Duration {
+    if pause.as_secs() == 0 {
+        return pause;
+    }
+    let now = now();
+    let past = now.since(now.truncated_to_second());
+    Duration::from_secs(pause.saturating_add(past + Duration::from_millis(500)).as_secs()) - past
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_rounded_pause_ends_with_a_second_and_is_about_as_long() {
+        for step in [0, 1, 498, 2, 499, 730].map(Duration::from_millis) {
+            tokio::time::advance(step).await;
+            for pause in [1000, 2000, 2700].map(Duration::from_millis) {
+                let rounded = to_start_of_second(pause);
+                assert_eq!((now() + rounded).truncated_to_second(), now() + rounded);
+                assert!(rounded.abs_diff(pause) <= Duration::from_millis(500), "{pause:?} became {rounded:?}");
+            }
+        }
+        assert_eq!(to_start_of_second(Duration::from_millis(20)), Duration::from_millis(20));
+        assert!(to_start_of_second(Duration::MAX) > Duration::MAX / 2);
+    }
 
     #[test]
     fn the_offset_follows_steps_both_ways_and_ignores_preemption() {

@@ -1,5 +1,6 @@
 //! Builds the programs' Tokio runtimes, so that they outlast the host's limit on processes and give memory back.
 
+use crate::alarm::Alarm;
 use crate::host_limit::HostLimit;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -38,8 +39,9 @@ pub fn for_thread() -> io::Result<Runtime> {
 pub fn for_main() -> io::Result<Runtime> {
     let runtime = for_thread()?;
     runtime.spawn(async {
+        let alarm = Alarm::new();
         loop {
-            tokio::time::sleep(TRIM_EVERY).await;
+            alarm.after(TRIM_EVERY).await;
             trim_heap();
         }
     });

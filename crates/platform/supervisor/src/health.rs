@@ -11,6 +11,7 @@ use http::Method;
 use http_proxy::message::name::Name;
 use http_proxy::message::request::RequestHead;
 use http_proxy::server::callee::Callee;
+use runtime::clock;
 use runtime::host_limit::HostLimit;
 use runtime::net::fds::Room;
 use std::io::ErrorKind;
@@ -69,7 +70,13 @@ pub(super) async fn watch(pod: &PodTask, watched: Watched) {
     let mut unready: Option<Unready> = None;
     let obstacle = Obstacle::of(pod);
     loop {
-        sleep(if unready.is_some() { probing.period.min(UNREADY_PERIOD) } else { probing.period }).await;
+        let pause = match (&unready, &pod.app.readiness) {
+            (Some(_), _) => probing.period.min(UNREADY_PERIOD),
+            // This check leaves the app alone and costs less than a wake-up, so all pods share that of the stats.
+            (None, Check::Tcp) => clock::to_start_of_second(probing.period),
+            (None, _) => probing.period,
+        };
+        sleep(pause).await;
         if let Some(owner) = &mut owner
             && let Err(cause) = owner.check(app).await
         {

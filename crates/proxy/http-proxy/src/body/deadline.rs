@@ -221,7 +221,7 @@ mod tests {
 
     async fn outcome(timeouts: Timeouts, writes_every: Option<Duration>) -> (ReasonCode, u64) {
         let wheel = Wheel::new();
-        tokio::spawn(wheel.clone().drive());
+        tokio::spawn(wheel.clone().drive(runtime::alarm::Alarm::of_the_runtime()));
         let began = Instant::now();
         let mut limits = Deadlines::since(&wheel, &timeouts, began);
         loop {

@@ -45,7 +45,7 @@ mod tests {
     async fn expiry(progress: impl Fn(u64) -> Option<u64>) -> u64 {
         let wheel = Wheel::new();
         let began = Instant::now();
-        tokio::spawn(wheel.clone().drive());
+        tokio::spawn(wheel.clone().drive(runtime::alarm::Alarm::of_the_runtime()));
         let mut timer = StallTimer::new(&wheel, Duration::from_secs(10), progress(0));
         std::future::poll_fn(|cx| timer.poll(cx, || progress(began.elapsed().as_secs()))).await;
         began.elapsed().as_secs()

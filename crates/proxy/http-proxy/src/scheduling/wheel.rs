@@ -9,6 +9,7 @@
 
 use parking_lot::Mutex;
 use policy::admission::list::{Arena, Key, List};
+use runtime::alarm::Alarm;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -69,7 +70,7 @@ impl Wheel {
 
     /// Fires timers until it is dropped. Run it as one task, on the runtime
     /// whose tasks use the wheel.
-    pub async fn drive(self) {
+    pub async fn drive(self, alarm: Alarm) {
         loop {
             let next = {
                 let mut state = self.shared.state.lock();
@@ -81,7 +82,7 @@ impl Wheel {
                 continue;
             }
             tokio::select! {
-                () = tokio::time::sleep_until(self.time_of(next)) => self.sweep(),
+                () = alarm.after(self.time_of(next).saturating_duration_since(Instant::now())) => self.sweep(),
                 () = self.shared.rearm.notified() => {}
             }
         }
@@ -273,7 +274,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn timers_fire_in_time_near_and_far_and_beyond_the_horizon() {
         let wheel = Wheel::new();
-        tokio::spawn(wheel.clone().drive());
+        tokio::spawn(wheel.clone().drive(Alarm::of_the_runtime()));
         for span_ms in [1, 9, 10, 11, 2_559, 2_560, 2_561, 60_000, 655_000, 2_000_000, 7_000_000] {
             let span = Duration::from_millis(span_ms);
             let before = Instant::now();
@@ -296,7 +297,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn many_timers_set_together_fire_each_at_its_own_time() {
         let wheel = Wheel::new();
-        tokio::spawn(wheel.clone().drive());
+        tokio::spawn(wheel.clone().drive(Alarm::of_the_runtime()));
         let tasks: Vec<_> = (0..500u64)
             .map(|n| {
                 let wheel = wheel.clone();
@@ -317,7 +318,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_timer_called_off_leaves_nothing_behind() {
         let wheel = Wheel::new();
-        tokio::spawn(wheel.clone().drive());
+        tokio::spawn(wheel.clone().drive(Alarm::of_the_runtime()));
         let mut sleep = Box::pin(wheel.sleep(Duration::from_secs(300)));
         tokio::select! {
             () = &mut sleep => unreachable!("five minutes have not passed"),
@@ -331,7 +332,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_timer_can_be_moved_both_ways() {
         let wheel = Wheel::new();
-        tokio::spawn(wheel.clone().drive());
+        tokio::spawn(wheel.clone().drive(Alarm::of_the_runtime()));
         let before = Instant::now();
         let mut sleep = Box::pin(wheel.sleep(Duration::from_secs(5)));
         assert!(std::future::poll_fn(|cx| Poll::Ready(sleep.as_mut().poll(cx).is_pending())).await);

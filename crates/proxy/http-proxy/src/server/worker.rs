@@ -3,6 +3,7 @@
 
 use crate::client::Pool;
 use crate::scheduling::wheel::Wheel;
+use runtime::alarm::Alarm;
 use runtime::critical;
 use runtime::net::fds::Budget;
 use runtime::net::peer::Sockets;
@@ -32,8 +33,13 @@ impl Worker {
     /// A worker on the current runtime; its timers run as a task of `shutdown`.
     /// `fds` is the process's budget of descriptors.
     pub fn here(shutdown: &Shutdown, fds: Budget) -> Worker {
+        Worker::with_alarm(shutdown, fds, Alarm::of_the_runtime())
+    }
+
+    /// [`Worker::here`] for a thread that serves requests, which should have no timer of the runtime's.
+    pub fn with_alarm(shutdown: &Shutdown, fds: Budget, alarm: Alarm) -> Worker {
         let wheel = Wheel::new();
-        let driver = critical::watch("timer", wheel.clone().drive());
+        let driver = critical::watch("timer", wheel.clone().drive(alarm));
         let stop = shutdown.clone();
         tokio::spawn(async move {
             tokio::select! { () = driver => {}, () = stop.stopping() => {} }
@@ -133,7 +139,7 @@ impl Workers {
             let fds = fds.clone();
             std::thread::Builder::new().name(format!("worker-{index}")).spawn(move || {
                 runtime.block_on(async move {
-                    let _ = send.send(Worker::here(&shutdown, fds));
+                    let _ = send.send(Worker::with_alarm(&shutdown, fds, Alarm::new()));
                     shutdown.stopping().await;
                 });
             })?;

@@ -115,7 +115,7 @@ pub(crate) struct Server {
 
 pub(crate) fn wheel() -> Wheel {
     let wheel = Wheel::new();
-    tokio::spawn(wheel.clone().drive());
+    tokio::spawn(wheel.clone().drive(runtime::alarm::Alarm::of_the_runtime()));
     wheel
 }
 

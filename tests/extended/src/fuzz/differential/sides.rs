@@ -34,7 +34,7 @@ thread_local! {
 impl Place {
     fn new() -> io::Result<Place> {
         let (runtime, wheel) = (Builder::new_current_thread().enable_all().build()?, Wheel::new());
-        runtime.spawn(wheel.clone().drive());
+        runtime.spawn(wheel.clone().drive(runtime::alarm::Alarm::of_the_runtime()));
         Ok(Place { runtime, wheel })
     }
 }

@@ -47,7 +47,7 @@ fn mounted(made: &Made) -> (TempDir, Settings) {
 
 fn wheel() -> Wheel {
     let wheel = Wheel::new();
-    tokio::spawn(wheel.clone().drive());
+    tokio::spawn(wheel.clone().drive(runtime::alarm::Alarm::of_the_runtime()));
     wheel
 }
 
