@@ -2,6 +2,7 @@
 //! from its files or with certificates chosen by SNI; [`runtime::tls::client`] originates it.
 
 mod current;
+mod curve;
 pub mod names;
 mod pair;
 mod plaintext;
@@ -15,8 +16,9 @@ use crate::admission::memory;
 use crate::net::socket;
 use crate::scheduling::wheel::Wheel;
 use current::Current;
+use curve::Configs;
 use rustls::crypto::{CryptoProvider, ring};
-use rustls::server::{NoServerSessionStorage, ResolvesServerCert};
+use rustls::server::{Accepted, NoServerSessionStorage, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use rustls::version::{TLS12, TLS13};
 use rustls::{ServerConfig, SupportedProtocolVersion};
@@ -29,8 +31,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::net::TcpStream;
-use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
+use tokio_rustls::{LazyConfigAcceptor, StartHandshake};
+use tokio_util::io::InspectReader;
 
 /// Most concurrent handshakes.
 pub(crate) const HANDSHAKES_MAX: usize = 256;
@@ -100,7 +103,7 @@ pub struct Acceptor {
 }
 
 struct Shared {
-    tls: TlsAcceptor,
+    configs: Configs,
     /// Set where the certificate comes from files.
     current: Option<Arc<Current>>,
     under_way: AtomicUsize,
@@ -109,13 +112,13 @@ struct Shared {
 }
 
 /// The cipher suites and curves that the settings allow.
-fn provider(settings: &Settings) -> Result<Arc<CryptoProvider>, String> {
+fn provider(settings: &Settings) -> Result<CryptoProvider, String> {
     let suites = names::suites(&settings.cipher_suites, settings.min, settings.max)?;
     let curves = names::curves(&settings.curves)?;
     for name in suites.missing.iter().chain(&curves.missing) {
         tracing::warn!(name, "ignoring an unsupported cipher suite or curve");
     }
-    Ok(Arc::new(CryptoProvider { cipher_suites: suites.found, kx_groups: curves.found, ..runtime::tls::provider() }))
+    Ok(CryptoProvider { cipher_suites: suites.found, kx_groups: curves.found, ..runtime::tls::provider() })
 }
 
 impl Acceptor {
@@ -155,23 +158,26 @@ impl Acceptor {
 
     fn with(
         settings: &Settings,
-        provider: Arc<CryptoProvider>,
+        provider: CryptoProvider,
         certificates: Arc<dyn ResolvesServerCert>,
         current: Option<Arc<Current>>,
     ) -> Result<Acceptor, String> {
         let fault = |error: rustls::Error| error.to_string();
-        let mut config = ServerConfig::builder_with_provider(provider)
-            .with_protocol_versions(&versions(settings.min, settings.max))
-            .map_err(fault)?
-            .with_no_client_auth()
-            .with_cert_resolver(certificates);
-        config.alpn_protocols = ALPN.iter().map(|protocol| protocol.to_vec()).collect();
         // Stateless resumption: clients keep the session in a ticket.
-        config.ticketer = ring::Ticketer::new().map_err(fault)?;
-        config.send_tls13_tickets = TICKETS;
-        config.session_storage = Arc::new(NoServerSessionStorage {});
+        let ticketer = ring::Ticketer::new().map_err(fault)?;
+        let build = |provider| {
+            let mut config = ServerConfig::builder_with_provider(Arc::new(provider))
+                .with_protocol_versions(&versions(settings.min, settings.max))?
+                .with_no_client_auth()
+                .with_cert_resolver(certificates.clone());
+            config.alpn_protocols = ALPN.iter().map(|protocol| protocol.to_vec()).collect();
+            config.ticketer = ticketer.clone();
+            config.send_tls13_tickets = TICKETS;
+            config.session_storage = Arc::new(NoServerSessionStorage {});
+            Ok(config)
+        };
         let shared = Shared {
-            tls: TlsAcceptor::from(Arc::new(config)),
+            configs: Configs::new(provider, build).map_err(fault)?,
             current,
             under_way: AtomicUsize::new(0),
             handshake_timeout: settings.handshake_timeout,
@@ -213,14 +219,18 @@ impl Acceptor {
 
     async fn handshake(
         &self,
-        stream: TcpStream,
+        mut stream: TcpStream,
         mut poll_late: impl FnMut(&mut Context<'_>) -> Poll<()>,
     ) -> io::Result<TlsStream<TcpStream>> {
         if let Some(current) = &self.shared.current {
             current.look();
         }
-        let mut accepting = self.shared.tls.accept(stream);
         let mut memory = memory::Handshake::new();
+        let mut accepting = {
+            let hello = read_hello(&mut stream, &mut memory, &mut poll_late).await?;
+            let config = self.shared.configs.for_client(hello.client_hello().named_groups().unwrap_or_default());
+            StartHandshake::from_parts(hello, stream).into_stream(config)
+        };
         let mut has_had_last_read = false;
         poll_fn(|cx| {
             // rustls does not say how much it has buffered, so the input is counted before it is read.
@@ -230,7 +240,7 @@ impl Acceptor {
                 return polled;
             }
             if !memory.receive(unread.unwrap_or(0) as usize) {
-                return Poll::Ready(Err(io::Error::new(ErrorKind::OutOfMemory, "no memory for the TLS handshake")));
+                return Poll::Ready(Err(no_memory()));
             }
             ready!(poll_late(cx));
             // Unread input may be the end of the handshake, with a request behind it.
@@ -242,6 +252,31 @@ impl Acceptor {
         })
         .await
     }
+}
+
+async fn read_hello(
+    stream: &mut TcpStream,
+    memory: &mut memory::Handshake,
+    mut poll_late: impl FnMut(&mut Context<'_>) -> Poll<()>,
+) -> io::Result<Accepted> {
+    let unpaid = AtomicUsize::new(0);
+    let counted = InspectReader::new(stream, |bytes| _ = unpaid.fetch_add(bytes.len(), Ordering::Relaxed));
+    let mut reading = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), counted);
+    poll_fn(|cx| {
+        let polled = Pin::new(&mut reading).poll(cx);
+        if !memory.receive(unpaid.swap(0, Ordering::Relaxed)) {
+            return Poll::Ready(Err(no_memory()));
+        }
+        match polled {
+            Poll::Ready(start) => Poll::Ready(start.map(|start| start.accepted)),
+            Poll::Pending => poll_late(cx).map(|()| Err(too_slow())),
+        }
+    })
+    .await
+}
+
+fn no_memory() -> io::Error {
+    io::Error::new(ErrorKind::OutOfMemory, "no memory for the TLS handshake")
 }
 
 fn too_slow() -> io::Error {

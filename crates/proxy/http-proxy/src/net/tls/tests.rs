@@ -105,6 +105,41 @@ async fn shake(acceptor: &Acceptor, wants: &Wants<'_>) -> io::Result<(Option<Pro
 }
 
 #[tokio::test]
+async fn the_clients_first_allowed_curve_is_taken_and_needs_no_second_hello() {
+    use rustls::crypto::ring::kx_group::{SECP256R1, SECP384R1, X25519};
+    let made = made();
+    let (_folder, settings) = mounted(&made);
+    let mut roots = RootCertStore::empty();
+    roots.add(made.der.clone()).unwrap();
+    for (allowed, offered, taken) in [
+        (&[][..], runtime::tls::provider().kx_groups, X25519),
+        (&[], vec![SECP256R1, SECP384R1, X25519], SECP256R1),
+        (&[], vec![SECP384R1, X25519], SECP384R1),
+        (&[], vec![SECP384R1], SECP384R1),
+        (&["P-384"], vec![X25519, SECP384R1], SECP384R1),
+        (&["P-256", "P-384"], vec![X25519, SECP384R1], SECP384R1),
+        (&["P-256", "P-384"], vec![X25519, SECP256R1, SECP384R1], SECP256R1),
+    ] {
+        for version in rustls::ALL_VERSIONS {
+            let curves = allowed.iter().map(ToString::to_string).collect();
+            let acceptor = Acceptor::new(&Settings { min: Version::Tls12, curves, ..settings.clone() }).unwrap();
+            let provider = CryptoProvider { kx_groups: offered.clone(), ..runtime::tls::provider() };
+            let config = ClientConfig::builder_with_provider(provider.into()).with_protocol_versions(&[version]);
+            let config = config.unwrap().with_root_certificates(roots.clone()).with_no_client_auth();
+            let ((client, ours), wheel) = (pair().await, wheel());
+            let connecting = TlsConnector::from(Arc::new(config)).connect(ServerName::try_from(NAME).unwrap(), client);
+            let (client, ours) = tokio::join!(connecting, acceptor.accept(ours, &wheel, |_| Poll::Pending));
+            let (_client, ours) = (client.unwrap(), ours.unwrap());
+            let session = ours.get_ref().1;
+            assert_eq!(session.negotiated_key_exchange_group().unwrap().name(), taken.name(), "{offered:?}");
+            if offered[0].name() == taken.name() {
+                assert_eq!(session.handshake_kind(), Some(rustls::HandshakeKind::Full), "{offered:?}");
+            }
+        }
+    }
+}
+
+#[tokio::test]
 async fn version_and_protocol_are_agreed_on_as_settings_allow() {
     let made = made();
     let (_folder, settings) = mounted(&made);
