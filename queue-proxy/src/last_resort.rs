@@ -3,9 +3,10 @@
 //! The activators then probe the pod, and use it once its sidecar responds that it is a *last resort*. Nothing here may
 //! delay the app's SIGTERM. A request that was taken while our hook holds that signal back would either delay it or be
 //! cut off by it, so it waits for the next pod instead.
+//!
+//! The autoscaler's last reply counts at any age. If it is silent, the next pod is the more likely to be late.
 
 use crate::sidecar::Sidecar;
-use runtime::clock;
 use std::str::FromStr;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -39,7 +40,7 @@ impl FromStr for LastResort {
 /// Call it when the drain begins. Returns `None` if the pod is never to be a last resort, as on the way to zero.
 pub(crate) fn begin(sidecar: &Sidecar) -> Option<LastResort> {
     let from = sidecar.config.last_resort?;
-    let balance = sidecar.retirement.balance(clock::now())?;
+    let balance = sidecar.retirement.last_balance()?;
     if !balance.is_wanted {
         return None;
     }
@@ -67,5 +68,5 @@ pub(crate) async fn serve(sidecar: &Sidecar, from: LastResort) {
 }
 
 fn is_alone(sidecar: &Sidecar) -> bool {
-    sidecar.retirement.balance(clock::now()).is_some_and(|balance| !balance.has_other_pods)
+    sidecar.retirement.last_balance().is_some_and(|balance| !balance.has_other_pods)
 }

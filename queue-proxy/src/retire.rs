@@ -38,6 +38,10 @@ impl Retirement {
         (now.since(received) < BALANCE_LASTS).then_some(balance)
     }
 
+    pub(crate) fn last_balance(&self) -> Option<Balance> {
+        self.balance.lock().map(|(balance, _)| balance)
+    }
+
     /// Renews the allowance from the second that ends `now`. Returns the pod's capacity, if that is known.
     pub(crate) fn end_second(&self, load: f64, overfull_share: f64, now: Moment) -> Option<u32> {
         let mut earlier_loads = self.earlier_loads.lock();

@@ -18,7 +18,7 @@ struct Pod {
     app: App,
     sidecar: SidecarProcess,
     files: PlatformFiles,
-    _autoscaler: AutoscalerProcess,
+    autoscaler: AutoscalerProcess,
 }
 
 fn list(files: &PlatformFiles, ready: &[&str]) {
@@ -47,7 +47,7 @@ impl Pod {
         ];
         let sidecar = SidecarProcess::start(app.address, &[&common, variables].concat());
         sidecar.logged("stats are pushed").await;
-        Pod { app, sidecar, files, _autoscaler: autoscaler }
+        Pod { app, sidecar, files, autoscaler }
     }
 
     /// A connection that has been served, and is idle.
@@ -66,13 +66,13 @@ impl Pod {
     async fn fetch(&self, request: &str) -> h1::Response {
         h1::fetch(self.sidecar.main, request.as_bytes()).await.unwrap()
     }
+}
 
-    async fn until_last_resort(&self) {
-        let probe = async || self.fetch(PROBE).await;
-        let is_willing =
-            |response: &h1::Response| response.status == 200 && !response.field("x-zeroscale-reason").is_empty();
-        poll(TIMEOUT, probe, is_willing).await.map_err(drop).expect("it serves as a last resort");
-    }
+async fn until_last_resort(sidecar: &SidecarProcess) {
+    let probe = async || h1::fetch(sidecar.main, PROBE.as_bytes()).await.unwrap();
+    let is_willing =
+        |response: &h1::Response| response.status == 200 && !response.field("x-zeroscale-reason").is_empty();
+    poll(TIMEOUT, probe, is_willing).await.map_err(drop).expect("it serves as a last resort");
 }
 
 async fn assert_closes_without_response(stream: &mut TcpStream) {
@@ -164,7 +164,7 @@ async fn a_lone_pod_with_its_own_hook_serves_until_another_is_ready_or_its_app_h
             Pod::among(&["a"], &[("ZEROSCALE_DRAIN_SETTLE", "0s"), ("ZEROSCALE_DRAIN_LAST_RESORT", "at-once")]).await;
         assert_eq!(pod.fetch(PROBE).await.field("x-zeroscale-reason"), "");
         pod.sidecar.terminate();
-        pod.until_last_resort().await;
+        until_last_resort(&pod.sidecar).await;
         // Without the setting, the port closes at once.
         let began = Instant::now();
         while began.elapsed().as_millis() < 500 {
@@ -180,13 +180,40 @@ async fn a_lone_pod_with_its_own_hook_serves_until_another_is_ready_or_its_app_h
 }
 
 #[tokio::test]
+async fn a_lone_pod_serves_in_its_drain_although_the_autoscaler_has_fallen_silent() {
+    /// Longer than the autoscaler's reply stays in force for other purposes.
+    const SILENCE: Duration = Duration::from_secs(6);
+    let case = async |from: &str, is_silent_first: bool| {
+        let pod = Pod::among(&["a"], &[("ZEROSCALE_DRAIN_SETTLE", "0s"), ("ZEROSCALE_DRAIN_LAST_RESORT", from)]).await;
+        if !is_silent_first {
+            pod.sidecar.terminate();
+            until_last_resort(&pod.sidecar).await;
+        }
+        drop(pod.autoscaler);
+        let began = Instant::now();
+        while began.elapsed() < SILENCE {
+            assert_ok(&mut send(pod.sidecar.main, OFFER).await).await;
+            sleep(Duration::from_millis(100)).await;
+        }
+        if is_silent_first {
+            pod.sidecar.terminate();
+            until_last_resort(&pod.sidecar).await;
+        }
+        pod.app.stop().await;
+        assert_eq!(pod.sidecar.exit_code().await, 0);
+    };
+    let cases = ["at-once", "after-signal"].into_iter().flat_map(|from| [case(from, true), case(from, false)]);
+    futures::future::join_all(cases).await;
+}
+
+#[tokio::test]
 async fn a_lone_pod_with_our_hook_serves_only_once_its_app_has_outlived_the_signal() {
     let pod =
         Pod::among(&["a"], &[("ZEROSCALE_DRAIN_SETTLE", "1s"), ("ZEROSCALE_DRAIN_LAST_RESORT", "after-signal")]).await;
     pod.sidecar.terminate();
     assert_eq!(h1::fetch(pod.sidecar.admin, HOOK.as_bytes()).await.unwrap().status, 200);
     let released = Instant::now();
-    pod.until_last_resort().await;
+    until_last_resort(&pod.sidecar).await;
     assert!(released.elapsed() >= Duration::from_secs(2), "{:?}", released.elapsed());
     assert_eq!(pod.fetch(OFFER).await.status, 200);
     pod.app.stop().await;
