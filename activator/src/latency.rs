@@ -11,7 +11,7 @@ const SIGNIFICANT_DIGITS: u8 = 1;
 #[derive(Default)]
 pub(crate) struct Latency(Option<Box<Histogram<u64>>>);
 
-/// The percentiles of a revision's times since the activator started.
+/// The percentiles of a revision's times.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 pub struct Percentiles {
@@ -41,6 +41,16 @@ impl Latency {
         let micros = time.as_secs() * 1_000_000 + u64::from(time.subsec_micros());
         // Recording cannot fail, because the histogram resizes itself.
         let _ = self.0.get_or_insert_with(new_histogram).record(micros);
+    }
+
+    /// Returns a histogram with the values of both.
+    pub(crate) fn plus(&self, other: &Latency) -> Latency {
+        let mut sum = self.0.clone();
+        if let Some(histogram) = &other.0 {
+            // Adding cannot fail, because the histogram resizes itself.
+            let _ = sum.get_or_insert_with(new_histogram).add(&**histogram);
+        }
+        Latency(sum)
     }
 
     /// Returns the percentiles, or `None` before the first value.

@@ -63,7 +63,8 @@ pub struct Outcomes {
     pub cold_start_count: u64,
     /// The latest cold starts, newest first.
     pub cold_starts: Vec<ColdStartTimes>,
-    /// The time from a request's arrival to the head of the app's response. It is `None` before the first response.
+    /// The time from a request's arrival to the head of the app's response, for the latest requests. It is `None` after
+    /// five minutes without requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request_latency: Option<Percentiles>,
     /// The time from the first request to the first ready pod. It is `None` before the first cold start.
@@ -93,7 +94,6 @@ pub struct ColdStartTimes {
 /// Collects a revision's [`Outcomes`]. It allocates nothing before the first event.
 #[derive(Default)]
 pub(crate) struct Events {
-    request_latency: Latency,
     responses: Responses,
     pub(crate) starts: Starts,
     last_request: Option<Sample>,
@@ -126,8 +126,8 @@ impl Revision {
     #[inline]
     pub(crate) fn note_response(&self, status: u16, is_server_error: bool, arrived: Moment, responded: Moment) {
         let mut events = self.events.lock();
-        events.request_latency.record(responded.since(arrived));
         events.responses.count(status, is_server_error, responded);
+        events.responses.latency.record(responded.since(arrived));
     }
 
     /// Stores `sample` as the revision's last request, unless the next sample is not due yet.
@@ -195,7 +195,7 @@ impl Events {
             rejections: self.rejections.iter().map(|(code, rejections)| (code.to_string(), rejections.count)).collect(),
             cold_start_count: self.cold_start_count,
             cold_starts: self.cold_starts.iter().map(|cold_start| cold_start.report(now)).collect(),
-            request_latency: self.request_latency.percentiles(),
+            request_latency: self.responses.recent_latency(now),
             cold_start_latency: self.cold_start_latency.percentiles(),
             recent: self.responses.recent(now),
             ejected_pods,

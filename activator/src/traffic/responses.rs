@@ -1,9 +1,10 @@
-//! Counts a revision's responses by status class, in total and for the recent past.
+//! Counts a revision's responses by status class, in total and for the recent past, and keeps their recent latencies.
 //!
 //! Only totals are counted. They are copied at the start of each period, and the recent counts are the difference
 //! between the totals now and the copy from the start of the previous period. A period starts with the first request
 //! after the previous period has ended.
 
+use crate::latency::{Latency, Percentiles};
 use model::moment::Moment;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -54,6 +55,9 @@ pub(super) struct Responses {
     before_previous_period: Recent,
     /// The totals when the current period began.
     before_current_period: Recent,
+    /// The latencies of the current period. Count a response first, because that may begin a new period.
+    pub(super) latency: Latency,
+    previous_latency: Latency,
 }
 
 impl Responses {
@@ -79,6 +83,14 @@ impl Responses {
         Some(self.total().minus(self.before_previous_period))
     }
 
+    /// Returns the recent percentiles, or `None` if the app has not responded recently.
+    pub(super) fn recent_latency(&self, now: Moment) -> Option<Percentiles> {
+        if !self.is_period_recent(now) {
+            return None;
+        }
+        self.latency.plus(&self.previous_latency).percentiles()
+    }
+
     #[inline]
     fn begin_period_if_due(&mut self, now: Moment) {
         if self.period_ends.is_none_or(|end| now >= end) {
@@ -92,6 +104,10 @@ impl Responses {
         // After a long pause, the period that has just ended is forgotten rather than kept as the previous one.
         self.before_previous_period = if self.is_period_recent(now) { self.before_current_period } else { total };
         self.before_current_period = total;
+        // A few old requests decide the p99, so a much shorter pause is enough to forget the latencies.
+        let ended = std::mem::take(&mut self.latency);
+        let follows_closely = self.period_ends.is_some_and(|end| now.since(end) < PERIOD);
+        self.previous_latency = if follows_closely { ended } else { Latency::default() };
         self.period_ends = Some(now + PERIOD);
     }
 
@@ -124,5 +140,21 @@ mod tests {
         responses.count(999, false, at(4000));
         assert_eq!(responses.recent(at(4000)), Some(Recent { requests: 1, server_errors: 1, abandoned: 0 }));
         assert_eq!(responses.by_class, [0, 3600, 0, 0, 121]);
+    }
+
+    #[test]
+    fn the_latency_has_the_last_minute_and_nothing_three_minutes_before_the_last_request() {
+        let at = |seconds| Moment::from_unix_nanos(0) + Duration::from_secs(seconds);
+        for gap in [1, 7, 45, 59, 61, 100, 119, 121, 200, 400] {
+            let mut responses = Responses::default();
+            for second in (0..2000).step_by(gap as usize) {
+                responses.count(200, false, at(second));
+                responses.latency.record(Duration::from_millis(if second < 600 { 1000 } else { 10 }));
+                let Percentiles { count, p99_seconds, .. } = responses.recent_latency(at(second)).unwrap();
+                assert!(count >= second.min(59) / gap && count <= 180 / gap + 1, "{count} at {second}, every {gap}");
+                assert!(second < 780 || p99_seconds < 0.011, "{p99_seconds} at {second}, every {gap}");
+            }
+            assert_eq!(responses.recent_latency(at(2300)), None);
+        }
     }
 }
