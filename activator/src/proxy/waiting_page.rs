@@ -23,6 +23,10 @@ const RELOAD_AFTER_FAILURE_MILLIS: u32 = 3000;
 /// While the service starts, a reload brings a new page within [`PAGE_AFTER`]. If the page is still shown this long
 /// after its reload, the request has reached the app. The response may be a download, which replaces no page.
 const PASSED_AFTER_MILLIS: u32 = 4000;
+/// Where the page reloads to without JavaScript. With no URL or an empty one, a browser only scrolls to the address's
+/// fragment. The URL standard strips this control character, and resolves the empty rest to the address without its
+/// fragment. The page thus need not repeat the request's target, which a proxy in front may have rewritten.
+const SAME_ADDRESS: &str = "&#1;";
 
 /// What the page says of the service.
 struct Progress {
@@ -75,8 +79,10 @@ fn describe_start(session: &Session, revision: &Revision, name: &str) -> String 
 
 fn page(session: &Session, revision: &Revision, progress: &Progress) -> Response<Body> {
     let Progress { reason, state, cause } = progress;
-    let texts = revision.rules.load().as_ref().and_then(|rules| rules.waiting_page.clone()).unwrap_or_default();
     let has_failed = *reason != ReasonCode::WaitingPage;
+    // The service's own texts are written for a start that is under way.
+    let texts = revision.rules.load().as_ref().and_then(|rules| rules.waiting_page.clone());
+    let texts = texts.filter(|_| !has_failed).unwrap_or_default();
     let reload_millis = if has_failed { RELOAD_AFTER_FAILURE_MILLIS } else { RELOAD_MILLIS };
     let default_title = if has_failed { "Not available" } else { "Starting up" };
     let default_message = "This page will load as soon as the service is ready.";
@@ -90,6 +96,7 @@ fn page(session: &Session, revision: &Revision, progress: &Progress) -> Response
         cause = escape_html(cause),
         reload_millis = reload_millis,
         passed_millis = reload_millis + PASSED_AFTER_MILLIS,
+        same_address = SAME_ADDRESS,
         reload_seconds = reload_millis.div_ceil(1000),
     );
     let headers = [(CONTENT_TYPE, "text/html; charset=utf-8"), (CACHE_CONTROL, "no-store"), (RETRY_AFTER, "1")];

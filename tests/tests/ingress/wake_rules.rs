@@ -65,10 +65,18 @@ async fn a_browser_gets_the_waiting_page_while_other_clients_are_held() {
 }
 
 #[tokio::test]
-#[ignore = "needs Chromium"]
-async fn in_chromium_the_waiting_page_leads_to_the_app() {
+async fn after_a_failed_start_the_waiting_page_promises_nothing() {
+    let settings = "waitingPage: {title: Starting, message: A few seconds}, trouble: {reason: start_failed, text: no}";
+    let ingress = Ingress::start(&service(settings, &[]), &[]).await;
+    let page = ingress.send("GET h/", &[("accept", "text/html")]).await.body;
+    assert!(page.contains("failed to start") && !page.contains("Starting") && !page.contains("few seconds"), "{page}");
+}
+
+/// Opens an address with a fragment, of a service without pods. `None` if the test must be skipped.
+async fn waiting_in_chromium(flags: &[&str]) -> Option<(Ingress, tempfile::TempDir, Process)> {
     if Command::new("chromium").arg("--version").output().is_err() {
-        return tests::skip("chromium is not installed");
+        tests::skip("chromium is not installed");
+        return None;
     }
     let ingress = Ingress::start(&service(PAGE, &[]), &[("ZEROSCALE_ACCESS_LOG", "true")]).await;
     let profile = tempfile::tempdir().unwrap();
@@ -76,10 +84,29 @@ async fn in_chromium_the_waiting_page_leads_to_the_app() {
     command
         .args(["--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--remote-debugging-port=0"])
         .args(["--no-proxy-server", "--disable-background-networking"])
+        .args(flags)
         .arg(format!("--host-resolver-rules=MAP shop.example {}, MAP * ~NOTFOUND", ingress.http.ip()))
         .arg(format!("--user-data-dir={}", profile.path().display()))
         .arg(format!("http://shop.example:{}/cart/<img src=/injected>#top", ingress.http.port()));
-    let _browser = Process::spawn_group(&mut command);
+    Some((ingress, profile, Process::spawn_group(&mut command)))
+}
+
+#[tokio::test]
+#[ignore = "needs Chromium"]
+async fn in_chromium_the_waiting_page_leads_to_the_app_without_javascript() {
+    let opened = waiting_in_chromium(&["--blink-settings=scriptEnabled=false"]).await;
+    let Some((ingress, _profile, _browser)) = opened else { return };
+    assert!(ingress.logged("/cart", 2).await.iter().all(|entry| entry["reason"] == "waiting_page"));
+    let app =
+        dual::app(|_| async { Reply::ok("<noscript><img src=/shown></noscript>").with("content-type", "text/html") });
+    ingress.apply(&service(PAGE, &[pod(app.await, 0).await])).await;
+    assert_eq!(ingress.logged("/shown", 1).await[0]["status"], 200);
+}
+
+#[tokio::test]
+#[ignore = "needs Chromium"]
+async fn in_chromium_the_waiting_page_leads_to_the_app() {
+    let Some((ingress, _profile, _browser)) = waiting_in_chromium(&[]).await else { return };
     assert!(ingress.logged("/cart", 2).await.iter().all(|entry| entry["reason"] == "waiting_page"));
     let app = dual::app(|_| async {
         Reply::ok("<script>fetch('/shown/' + location.hash.slice(1))</script>").with("content-type", "text/html")
