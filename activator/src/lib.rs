@@ -162,6 +162,8 @@ struct Shared {
     warned_of_proxy: AtomicBool,
     /// See [`Activator::list_services`].
     directory: parking_lot::Mutex<Arc<[(String, String)]>>,
+    /// See [`Activator::list_unserved`].
+    unserved: parking_lot::Mutex<Arc<BTreeMap<String, String>>>,
     /// See [`Activator::set_successors`].
     successors: ArcSwap<BTreeMap<RevisionId, RevisionId>>,
     keeper: keeper::Client,
@@ -228,6 +230,7 @@ impl Activator {
             rates: guards::limits::Rates::default(),
             warned_of_proxy: AtomicBool::new(false),
             directory: Default::default(),
+            unserved: Default::default(),
             successors: ArcSwap::default(),
             keeper: keeper::Client::default(),
             provided_sockets: Default::default(),
@@ -330,6 +333,16 @@ impl Activator {
     /// Sets the names and URLs that a client on this machine is shown when its request matches no route.
     pub fn list_services(&self, services: Vec<(String, String)>) {
         *self.shared.directory.lock() = services.into();
+    }
+
+    /// Sets the services that a mistake keeps from having a route, by name. Their owner is shown the mistake.
+    pub fn list_unserved(&self, mistakes: BTreeMap<String, String>) {
+        *self.shared.unserved.lock() = Arc::new(mistakes);
+    }
+
+    /// Returns what [`Activator::list_unserved`] has set.
+    pub fn unserved(&self) -> Arc<BTreeMap<String, String>> {
+        self.shared.unserved.lock().clone()
     }
 
     /// Returns a line `NAMESPACE/NAME` for each ready pod that this activator cannot reach.

@@ -4,11 +4,13 @@ use crate::settings::Settings;
 use autoscaler::Autoscaler;
 use autoscaler::diagnostics::admin::{self, Page, Reports, SnapshotStatus, Status};
 use autoscaler::diagnostics::record::answer::Body;
+use autoscaler::diagnostics::why::Explanation;
 use http::{Method, Request, Response, StatusCode};
 use http_body_util::Either;
 use http_proxy::server::side;
 use hyper::body::Incoming;
 use metrics_exporter_prometheus::PrometheusHandle;
+use model::revision::RevisionId;
 use model::service::Snapshot;
 use runtime::config::flags::METRICS_LISTEN;
 use runtime::critical;
@@ -16,7 +18,6 @@ use runtime::shutdown::Shutdown;
 use runtime::telemetry::log_writer;
 use serde::Serialize;
 use snapshot_file::Health;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -161,9 +162,15 @@ impl Reports for Source {
         admin::in_background(move || admin::prometheus(source.exposition())).await
     }
 
-    fn advice(&self) -> BTreeMap<String, Vec<String>> {
+    fn amend(&self, explanations: &mut [Explanation]) {
         let snapshot = self.snapshots.borrow().clone();
-        snapshot.revisions.iter().map(|(id, view)| (id.to_string(), view.advice.clone())).collect()
+        // Only an explanation of the present has inputs.
+        for explanation in explanations.iter_mut().filter(|explanation| explanation.why.inputs.is_some()) {
+            let Some((namespace, name)) = explanation.why.revision.split_once('/') else { continue };
+            if let Some(view) = snapshot.revisions.get(&RevisionId::new(namespace, name)) {
+                explanation.advice.clone_from(&view.advice);
+            }
+        }
     }
 
     fn health(&self) -> Page {

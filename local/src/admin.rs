@@ -4,6 +4,7 @@
 //! | --- | --- |
 //! | the socket directory and its permissions | [`folder`] |
 //! | status, metrics and health | [`mod@report`] |
+//! | what only this instance can add to `why` | [`why`] |
 //! | the pods' memory | [`memory`] |
 //! | gauges computed at scrape time | [`gauges`] |
 //! | the same metrics on a TCP port | [`metrics_port`] |
@@ -18,11 +19,13 @@ mod memory;
 pub(crate) mod metrics_port;
 pub(crate) mod report;
 mod services;
+mod why;
 
 use anyhow::Context;
 use autoscaler::Autoscaler;
 use autoscaler::diagnostics::admin::{self, Page, Reports};
 use autoscaler::diagnostics::record::answer as recording;
+use autoscaler::diagnostics::why::Explanation;
 use http::{Method, Request, StatusCode};
 use http_body_util::Either;
 use hyper::body::Incoming;
@@ -33,7 +36,6 @@ pub(crate) use report::Source;
 use runtime::net::accept;
 use runtime::shutdown::Shutdown;
 pub(crate) use services::Services;
-use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -222,9 +224,8 @@ impl Reports for Source {
         &self.autoscaler
     }
 
-    fn advice(&self) -> BTreeMap<String, Vec<String>> {
-        let revisions = self.report("brief").revisions.into_iter();
-        revisions.map(|revision| (revision.status.revision.clone(), revision.advice)).collect()
+    fn amend(&self, explanations: &mut [Explanation]) {
+        self.add_to(explanations);
     }
 
     async fn status(&self, query: &str) -> Page {
@@ -233,10 +234,6 @@ impl Reports for Source {
 
     async fn metrics(&self) -> Page {
         admin::prometheus(self.exposition())
-    }
-
-    fn obstacles(&self) -> BTreeMap<String, String> {
-        Source::obstacles(self)
     }
 
     fn health(&self) -> Page {

@@ -20,6 +20,7 @@ pub(crate) mod state;
 mod turns;
 
 use crate::assemble::{self, Components, Ingress};
+use crate::origins::Lookup;
 use crate::settings::Settings;
 use crate::{EXIT_USAGE, admin};
 use claim::Claims;
@@ -33,6 +34,7 @@ use runtime::telemetry::{self, Format, log_writer};
 use sd_notify::NotifyState;
 use state::State;
 use std::process::ExitCode;
+use std::sync::Arc;
 use supervisor::config::ReaperCommand;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
@@ -73,6 +75,7 @@ pub(crate) struct Instance {
     pub(crate) components: Components,
     /// Takes the commands that deploy, under `up`.
     pub(crate) deploys: Option<mpsc::Sender<deploy::Request>>,
+    pub(crate) origins: Lookup,
     socket: Option<admin::Listener>,
     metrics_port: Option<TcpListener>,
     state: State,
@@ -101,6 +104,8 @@ impl Instance {
         for (service, ..) in holds.iter().filter(|(_, holder, _)| matches!(holder, Holder::Sleep(_))) {
             settings.services.iter_mut().filter(|app| app.spec.service == *service).for_each(|app| app.initial = 0);
         }
+        let own_origins = settings.origins.take();
+        let origins: Lookup = Arc::new(move |_| own_origins.clone());
         let components = assemble::start(settings, listeners, ingress, reaper, budget)?;
         let actions = &components.actions;
         holds.into_iter().for_each(|(service, holder, time)| _ = actions.holds.set(&service, holder, time));
@@ -108,14 +113,14 @@ impl Instance {
         actions.pods.suspend(actions.holds.services(true));
         state.restore_history(&components.autoscaler);
         let revisions = components.snapshots.borrow().revisions.keys().cloned().collect();
-        Ok(Instance { components, deploys: None, socket: socket.ok(), metrics_port, state, claims, revisions })
+        Ok(Instance { components, deploys: None, origins, socket: socket.ok(), metrics_port, state, claims, revisions })
     }
 
     /// Serves until a signal arrives or a component fails.
     pub(crate) async fn serve(self, mut signals: Signals) -> ExitCode {
-        let Instance { components, deploys, socket, metrics_port, state, claims: _claims, revisions } = self;
+        let Instance { components, deploys, origins, socket, metrics_port, state, claims: _claims, revisions } = self;
         components.actions.begin_asleep(&revisions);
-        let source = admin::Source::new(&components, state.clone());
+        let source = admin::Source::new(&components, state.clone()).with_origins(origins);
         if let Some(listener) = metrics_port {
             tokio::spawn(admin::metrics_port::serve(listener, source.clone(), components.control.clone()));
         }

@@ -44,6 +44,7 @@ mod generate;
 #[cfg(feature = "kube")]
 mod inject;
 mod instance;
+mod origins;
 mod record;
 mod rollout_status;
 mod run;

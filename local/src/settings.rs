@@ -1,6 +1,7 @@
 //! The settings of an instance, from the flags that `run` and `up` share.
 
 use crate::instance::flags::InstanceFlags;
+use crate::origins::Origins;
 pub(crate) use crate::run::service::from_flags;
 use http_proxy::client::AppProtocol;
 use http_proxy::message::trust::{Ranges, Trust};
@@ -59,6 +60,8 @@ pub(crate) fn how_to_scale_out(form: Form) -> String {
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
     pub(crate) services: Vec<App>,
+    /// Those of the one service of `run`.
+    pub(crate) origins: Option<Origins>,
     pub(crate) app_protocol: AppProtocol,
     pub(crate) routes: Routes,
     pub(crate) max_pods: u32,
@@ -93,6 +96,7 @@ impl Settings {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         Settings {
             services: Vec::new(),
+            origins: None,
             app_protocol: flags.app_protocol,
             routes: Routes::default(),
             max_pods: flags.max_pods,

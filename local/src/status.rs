@@ -43,6 +43,10 @@ pub(crate) fn main(flags: &StatusFlags) -> ExitCode {
         Err(error) => (Vec::new(), vec![format!("{error:#}")]),
     };
     let anything = !running.is_empty();
+    if let Some(name) = &flags.name {
+        let mistakes = running.iter().filter_map(|instance| instance.unserved.get(name));
+        errors.extend(mistakes.map(|mistake| format!("{name} is not served: {mistake}")));
+    }
     let shown = match &flags.name {
         Some(name) => named(running, name),
         None => running,
@@ -115,6 +119,7 @@ fn named(running: Vec<Instance>, name: &str) -> Vec<Instance> {
         let mut instance = instance;
         instance.revisions.retain(|revision| is_named(&revision.status, name));
         instance.overview.left_alone.clear();
+        instance.unserved.clear();
         let shown = &instance.revisions;
         instance.overview.services.retain(|name, _| shown.iter().any(|revision| revision.status.service == *name));
         instance

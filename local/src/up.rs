@@ -7,7 +7,7 @@
 //! | the short form, and a container's labels | [`apps`], [`script`], [`salvage`], [`env_file`], [`containers`](mod@containers), [`flat`] |
 //! | what all forms share | [`service`], [`name`], [`annotations`], [`triggers`], [`needs`], [`urls`], [`mistakes`] |
 //! | who may reach a service | [`guards`], [`stray_guards`], [`access`] |
-//! | naming revisions and resolving their settings | [`ledger`], [`defaults`], [`revision`] |
+//! | naming revisions and resolving their settings | [`ledger`], [`defaults`], [`revision`], [`origins`] |
 //! | applying an edit | [`rollout`], [`conflicts`], [`isolation`], [`last_good`], [`ports`] |
 //! | deploying a service | [`record`], [`deploys`], [`steps`], [`placement`], [`running`] |
 //! | a service's settings for `simulate` | [`simulated`] |
@@ -32,6 +32,7 @@ mod mistakes;
 mod name;
 mod named_files;
 mod needs;
+mod origins;
 mod placement;
 mod ports;
 mod probe;
@@ -307,7 +308,7 @@ async fn serve(flags: &UpFlags, mut settings: Settings) -> anyhow::Result<ExitCo
     let mut instance = Instance::start(settings, Vec::new(), Some(ingress), state.clone(), claims)?;
     instance.components.address = address;
     let ports = Ports::new(address, sockets, instance.components.fds.clone());
-    let mut rollout = Rollout::new(&instance.components, defaults, state, (ledger, recalled), ports, routes);
+    let mut rollout = Rollout::new(&instance.components, defaults.clone(), state, (ledger, recalled), ports, routes);
     if let Some(projects) = projects {
         projects.serve(&instance.components.actions, rollout.bystanders());
     }
@@ -318,6 +319,9 @@ async fn serve(flags: &UpFlags, mut settings: Settings) -> anyhow::Result<ExitCo
     let (changes, changed) = mpsc::channel(1);
     let (requests, asked) = mpsc::channel(REQUESTS_MAX);
     instance.deploys = Some(requests);
+    let in_force = rollout.in_force();
+    instance.origins = Arc::new(move |name| origins::of(name, in_force.borrow().services.get(name)?, &defaults));
+    tokio::spawn(isolation::announce(rollout.in_force(), instance.components.activator.clone()));
     critical::spawn("file watcher", files.follow(rollout.in_force(), hangup, asked, changes));
     critical::spawn("rollout", rollout.run(changed));
     Ok(instance.serve(signals).await)

@@ -1,4 +1,5 @@
-//! Lists the services in the 404 response to a request of their owner. Other clients learn no service names.
+//! Explains a 404 response to the services' owner: with the mistake that keeps the service down, or else with a list of
+//! the services. Other clients learn no service names.
 
 use super::context::Session;
 use super::probes::escape_html;
@@ -7,12 +8,20 @@ use super::{client, reject};
 use http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use http::{HeaderValue, Response, StatusCode};
 use http_proxy::body::Body;
+use http_proxy::message::head::bare_host;
 use http_proxy::message::request::RequestHead;
 use http_proxy::server::refusal::Refusal;
 
 /// Returns the response to a request without a destination.
 #[cold]
 pub(super) fn refuse(session: &mut Session, head: &RequestHead, mut refusal: Refusal) -> Response<Body> {
+    if refusal.status == StatusCode::NOT_FOUND
+        && let Some(text) = why_unserved(session, head)
+        && is_from_owner(session, head)
+    {
+        refusal.text = text.into();
+        return reject::without_revision(session, refusal);
+    }
     let services = session.activator.shared.directory.lock().clone();
     let shows_services =
         refusal.status == StatusCode::NOT_FOUND && !services.is_empty() && is_from_owner(session, head);
@@ -30,6 +39,12 @@ pub(super) fn refuse(session: &mut Session, head: &RequestHead, mut refusal: Ref
         *response.body_mut() = Body::full(page.into());
     }
     response
+}
+
+fn why_unserved(session: &Session, head: &RequestHead) -> Option<String> {
+    let host = bare_host(head.host());
+    let name = host.strip_suffix(".localhost")?;
+    session.activator.unserved().get(name).map(|mistake| format!("{name} is not served: {mistake}"))
 }
 
 fn is_from_owner(session: &mut Session, head: &RequestHead) -> bool {

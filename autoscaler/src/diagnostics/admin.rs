@@ -3,7 +3,7 @@
 
 use super::record::answer::{self as recording, Body};
 use super::report::RevisionReport;
-use super::why::api as why_api;
+use super::why::{Explanation, api as why_api};
 use crate::Autoscaler;
 use bytes::Bytes;
 use http::header::{ALLOW, CONTENT_TYPE, HeaderValue};
@@ -11,26 +11,19 @@ use http::{Method, Response, StatusCode, Uri};
 use http_body_util::{Either, Full};
 use runtime::clock;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// A response that is not streamed.
 pub type Page = Response<Full<Bytes>>;
 
 /// The pages whose content depends on the program.
-pub trait Reports {
+pub trait Reports: Clone + Send + 'static {
     fn autoscaler(&self) -> &Autoscaler;
     fn status(&self, query: &str) -> impl Future<Output = Page> + Send;
     fn metrics(&self) -> impl Future<Output = Page> + Send;
     fn health(&self) -> Page;
-    /// What a pod of each revision waits for, where the platform knows that.
-    fn obstacles(&self) -> BTreeMap<String, String> {
-        BTreeMap::new()
-    }
-    /// What the platform advises the owner of each revision.
-    fn advice(&self) -> BTreeMap<String, Vec<String>> {
-        BTreeMap::new()
-    }
+    /// Adds what only the platform knows to the explanations of one service. It may block.
+    fn amend(&self, _explanations: &mut [Explanation]) {}
 }
 
 /// The document that the `autoscaler` program serves at `/status`.
@@ -83,12 +76,10 @@ pub async fn respond(reports: &impl Reports, method: &Method, uri: &Uri) -> Opti
 }
 
 async fn why(reports: &impl Reports, uri: Uri) -> Page {
-    let autoscaler = reports.autoscaler().clone();
-    let obstacles = reports.obstacles();
-    let advice = reports.advice();
+    let reports = reports.clone();
     let now = clock::now();
     in_background(move || {
-        let Some(response) = why_api::answer(&autoscaler, &obstacles, &advice, uri.path(), uri.query(), now) else {
+        let Some(response) = why_api::answer(&reports, uri.path(), uri.query(), now) else {
             return text_page(StatusCode::NOT_FOUND, "not found\n");
         };
         let code = StatusCode::from_u16(response.code).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);

@@ -5,7 +5,9 @@ use super::memory::Memory;
 use crate::assemble::{Components, Part};
 use crate::instance::activities::Activities;
 use crate::instance::holds::Holds;
+use crate::instance::logs::Logs;
 use crate::instance::state::State;
+use crate::origins::Lookup;
 use activator::Activator;
 use activator::traffic::Traffic;
 use autoscaler::Autoscaler;
@@ -54,6 +56,8 @@ pub(crate) struct Source {
     state: State,
     pub(super) snapshots: watch::Receiver<Arc<Snapshot>>,
     memory: Arc<Mutex<Memory>>,
+    logs: Arc<parking_lot::Mutex<Logs>>,
+    pub(super) origins: Lookup,
 }
 
 impl Source {
@@ -73,7 +77,13 @@ impl Source {
             state,
             snapshots: components.snapshots.clone(),
             memory: Arc::default(),
+            logs: components.actions.logs.clone(),
+            origins: Arc::new(|_| None),
         }
+    }
+
+    pub(crate) fn with_origins(self, origins: Lookup) -> Source {
+        Source { origins, ..self }
     }
 
     /// All metrics, in Prometheus text format.
@@ -102,6 +112,9 @@ impl Source {
                 None => {}
             }
         }
+        // Only the admin socket serves this, as it does `zeroscale logs`.
+        let viewed = query.split('&').filter_map(|pair| pair.strip_prefix("log="));
+        instance.last_lines = viewed.map(|name| (name.to_owned(), self.logs.lock().last_lines(name))).collect();
         instance
     }
 
@@ -113,7 +126,11 @@ impl Source {
             self.limits.borrow().iter().map(|(id, limit)| (id.to_string(), limit.to_string())).collect();
         let mut histories =
             BTreeMap::from_iter(self.pods.histories().into_iter().map(|(id, history)| (id.to_string(), history)));
-        let mut obstacles = self.obstacles();
+        let by_name = |texts: BTreeMap<RevisionId, String>| {
+            BTreeMap::from_iter(texts.into_iter().map(|(id, text)| (id.to_string(), input::printable(&text))))
+        };
+        let mut obstacles = by_name(self.pods.obstacles());
+        let mut failed_starts = by_name(self.pods.failed_starts());
         let revisions = self.autoscaler.report(query).into_iter().map(|report| {
             let traffic = traffic.remove(&report.status.revision);
             let history = histories.remove(&report.status.revision).unwrap_or_default();
@@ -122,6 +139,7 @@ impl Source {
                 restarts: history.restarts,
                 last_exit: last_exit(&history),
                 obstacle: obstacles.remove(&report.status.revision),
+                failed_start: failed_starts.remove(&report.status.revision),
                 awake_for_seconds: self.holds.awake_for(&report.status.service).map(|time| time.as_secs_f64()),
                 asleep_for_seconds: self.holds.asleep_for(&report.status.service).map(|(time, _)| time.as_secs_f64()),
                 ..Revision::new(report, traffic)
@@ -138,13 +156,10 @@ impl Source {
             up_seconds: now.since(self.started).as_secs_f64(),
             listen: self.address,
             overview,
+            unserved: (*self.activator.unserved()).clone(),
+            last_lines: BTreeMap::new(),
             revisions: revisions.collect(),
         }
-    }
-
-    /// What a pod of each revision waits for.
-    pub(super) fn obstacles(&self) -> BTreeMap<String, String> {
-        self.pods.obstacles().into_iter().map(|(id, text)| (id.to_string(), input::printable(&text))).collect()
     }
 
     /// Decisions made so far.

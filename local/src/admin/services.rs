@@ -4,6 +4,7 @@ use crate::instance::actions::{Action, Actions};
 use crate::instance::deploy::{self, Kind, Outcome, Request};
 use crate::instance::holds::HOLD_MAX;
 use autoscaler::diagnostics::admin::{Page, json, text_page};
+use autoscaler::diagnostics::why::api::Fault;
 use http::{Method, StatusCode, Uri};
 use model::duration;
 use std::sync::Arc;
@@ -51,6 +52,11 @@ impl Services {
             // A removed service's last lines may say why it was removed.
             (&Method::GET, ["logs", name]) if is_service(name) || actions.logs.lock().has(name) => logs(Some(name)),
             (&Method::GET, ["logs", _]) => unknown(),
+            // The autoscaler explains all other services.
+            (&Method::GET, ["why", name]) => {
+                let error = format!("{name} is not served: {}", actions.activator.unserved().get(*name)?);
+                json(StatusCode::NOT_FOUND, &Fault { kind: "invalid".to_owned(), error, near: Vec::new(), since: None })
+            }
             // Its file may not have been read yet.
             (&Method::POST, ["services", name, "rollout"]) => self.roll_out(name).await,
             (_, ["services", name, ..]) if actions.named(name).is_empty() => unknown(),

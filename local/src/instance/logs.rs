@@ -80,6 +80,17 @@ impl Logs {
         self.services.contains_key(service)
     }
 
+    /// What the dashboard shows of a service's output: enough for a stack trace, and at most 50 kB.
+    pub(crate) fn last_lines(&self, service: &str) -> Vec<String> {
+        const LINES_MAX: usize = 50;
+        const LINE_MAX: usize = 1000;
+        let cut = |text: &str| match text.len() > LINE_MAX {
+            true => format!("{}…", &text[..text.floor_char_boundary(LINE_MAX)]),
+            false => text.to_owned(),
+        };
+        self.page(Some(service), 0, LINES_MAX).lines.iter().map(|entry| cut(&entry.text)).collect()
+    }
+
     /// The last `tail` lines after the line numbered `after`, of one service or of all.
     pub(crate) fn page(&self, service: Option<&str>, after: u64, tail: usize) -> Page {
         let chosen = self.services.iter().filter(|(name, _)| service.is_none_or(|service| service == &***name));

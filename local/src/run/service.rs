@@ -4,6 +4,7 @@
 use super::flags::{MetricFlag, RunFlags, Target};
 use crate::instance::flags::CompatFlag;
 use crate::instance::setting_flags;
+use crate::origins::{self, Origins};
 use crate::settings::{
     CONTAINER_START_SECONDS, NAME_MAX, ONLY_TRIGGERS, Settings, how_to_scale_out, needing_more_pods,
     not_for_containers, not_for_workers, refusal_for_run_command, runs_once_by_default,
@@ -15,6 +16,7 @@ use model::settings::{
     ACTIVATION_SCALE, Given, MAX_SCALE, METRIC, MIN_SCALE, Platform, START_TIMEOUT, STOP_TIMEOUT, TARGET,
 };
 use policy::scaling::doze;
+use std::collections::BTreeMap;
 use std::path::Path;
 use supervisor::config::{App, Check, Form, Probing};
 use supervisor::container::{is_run_command, run_command_hazard};
@@ -51,6 +53,16 @@ pub(super) fn with_signals(flags: &RunFlags) -> Result<(Settings, Option<Signals
     let signals = signals.map(|signals| Signals { window: spec.windows.stable, ..signals });
     let revision = RevisionId::new("default", format!("{name}-00001"));
     settings.routes.fallback = if flags.worker { None } else { Some(revision.clone()) };
+    let lacks_cooldown =
+        signals.as_ref().is_some_and(|signals| Some(signals.spec.cooldown) == flags.instance.sleep_after);
+    settings.origins = Some(Origins {
+        form: Form::Flags,
+        spec: spec.clone().into(),
+        places: places(flags, &given),
+        given: given.clone(),
+        sleep_after: flags.instance.sleep_after.map(model::duration::text),
+        lacks_cooldown,
+    });
     settings.services.push(App {
         worker: flags.worker,
         may_stop_slowly: given.get(&STOP_TIMEOUT).is_none() && !is_run_command(&flags.command),
@@ -60,6 +72,19 @@ pub(super) fn with_signals(flags: &RunFlags) -> Result<(Settings, Option<Signals
         ..App::new(revision, spec, flags.command.clone())
     });
     if errors.is_empty() { Ok((settings, signals)) } else { Err(errors) }
+}
+
+/// See [`Origins::places`]. `given` also has what the flags imply.
+fn places(flags: &RunFlags, given: &Given) -> BTreeMap<&'static str, String> {
+    let of_triggers = if flags.triggers.is_some() { "the file of --triggers" } else { "the default" };
+    let implied = [&MIN_SCALE, &MAX_SCALE, &ACTIVATION_SCALE].into_iter().filter(|bound| given.get(bound).is_some());
+    let names = implied.map(|bound| bound.name).chain([origins::TRIGGERS]);
+    let mut places = BTreeMap::from_iter(names.map(|name| (name, of_triggers.to_owned())));
+    places.extend(flags.app_port.map(|_| (MAX_SCALE.name, "--app-port, which only one process can have".to_owned())));
+    let mut written = flags.instance.given();
+    written.extend(&flags.app.0);
+    places.extend(origins::of_flags(&written, flags.instance.sleep_after));
+    places
 }
 
 fn spec(flags: &RunFlags, name: &str, given: &mut Given, errors: &mut Vec<String>) -> ServiceSpec {

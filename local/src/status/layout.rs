@@ -6,8 +6,9 @@ use activator::traffic::Recent;
 use autoscaler::diagnostics::status::{DecisionStatus, PodStatus};
 use autoscaler::diagnostics::text::Rows;
 use policy::signal::Requests;
-use status::{Instance, Revision, ServiceRoute, Share};
+use status::{Group, Instance, Problem, Revision, Service, ServiceRoute, Share, State};
 use std::fmt::Write;
+use std::sync::Arc;
 
 pub(super) fn text(instances: &[Instance]) -> String {
     instances.iter().map(instance).collect::<Vec<_>>().join("\n")
@@ -57,6 +58,7 @@ pub(super) fn left_alone(of: &Instance) -> String {
 fn block(revision: &Revision, place: Place, route: Option<&ServiceRoute>) -> String {
     let status = &revision.status;
     let mut rows = Rows::new(2, 15);
+    add_problems(&mut rows, revision, place, route);
     if let Some(route) = route.filter(|route| !route.url.is_empty()) {
         rows.add("url", &route.url);
         rows.add("hosts", &route.hosts.join(", "));
@@ -103,16 +105,41 @@ fn block(revision: &Revision, place: Place, route: Option<&ServiceRoute>) -> Str
         }
         None => rows.add("decided", "nothing yet"),
     }
-    if let Some(error) = &status.trouble {
-        rows.add("error", error);
-        if place == Place::Local {
-            rows.add("", &format!("its output: zeroscale logs {}", status.service));
-        }
-    }
     if status.dropped_stats > 0 {
         rows.add("stats", &format!("{} dropped as invalid", status.dropped_stats));
     }
     format!("{} ({})\n{}", status.service, status.revision, rows.finish())
+}
+
+/// `None` for a problem that is among the instance's errors, which the [`heading`] has.
+pub(super) fn label_of(problem: &Problem) -> Option<&'static str> {
+    match problem.state {
+        Some(State::Invalid | State::EditFailed) => None,
+        Some(State::Failing | State::TriggerFailing) => Some("error"),
+        _ => Some("warning"),
+    }
+}
+
+/// Adds the state and the errors that the service would have with only this revision. Other rows have the warnings.
+fn add_problems(rows: &mut Rows, revision: &Revision, place: Place, route: Option<&ServiceRoute>) {
+    let service = Service {
+        revisions: &[Arc::new(revision.clone())],
+        outcomes: revision.outcomes.as_ref(),
+        held: revision.held,
+        failed_edit: route.and_then(|route| route.failed_edit.as_deref()),
+        is_local: place == Place::Local,
+        ..Service::default()
+    };
+    let condition = service.condition();
+    if condition.group == Group::Problem {
+        rows.add("state", condition.label);
+    }
+    for problem in condition.problems.iter().filter(|problem| label_of(problem) == Some("error")) {
+        rows.add("error", &input::printable(&problem.line));
+    }
+    if condition.state == State::Failing && place == Place::Local {
+        rows.add("", &format!("its output: zeroscale logs {}", revision.status.service));
+    }
 }
 
 /// What woke it, when it sleeps, and what it takes.
@@ -149,9 +176,8 @@ fn add_outcomes(rows: &mut Rows, revision: &Revision) {
         rows.add("lately", &format!("{server_errors:.1} % 5xx, {abandoned:.1} % abandoned, of {requests}"));
     }
     rows.add("ejected", &outcomes.ejected_pods.join(", "));
-    for (label, times) in [("latency", &outcomes.request_latency), ("cold starts", &outcomes.cold_start_latency)] {
-        times.iter().for_each(|times| rows.add(label, &percentiles(times)));
-    }
+    outcomes.request_latency.iter().for_each(|times| rows.add("latency", &(percentiles(times) + " lately")));
+    outcomes.cold_start_latency.iter().for_each(|times| rows.add("cold starts", &percentiles(times)));
     if !outcomes.rejections.is_empty() {
         let counts = outcomes.rejections.iter().map(|(reason, count)| format!("{count} {reason}"));
         rows.add("failed", &Vec::from_iter(counts).join(", "));

@@ -4,8 +4,9 @@ use super::cluster::Cluster;
 use super::layout;
 use super::units::{ago, rough_span, size};
 use dashboard::summaries;
-use dashboard::summary::{State, Summary};
-use status::{Document, Instance};
+use dashboard::summary::Summary;
+use status::{Document, Instance, State};
+use std::collections::BTreeSet;
 use std::fmt::Write;
 
 /// How long the table mentions an exit. The details keep it.
@@ -15,24 +16,28 @@ const HEADINGS: [&str; 6] = ["SERVICE", "STATE", "PODS", "LAST USED", "SLEEPS IN
 pub(super) fn instances(all: &[Instance]) -> String {
     let of_instance = |instance: &Instance| {
         let rows = summaries([Document::Instance(instance.clone())]);
-        format!("{}\n{}{}", layout::heading(instance), table(&rows, |row| row.name.clone()), notes(instance))
+        format!("{}\n{}{}", layout::heading(instance), table(&rows, |row| row.name.clone()), notes(instance, &rows))
     };
     with_hint(all.iter().map(of_instance).collect::<Vec<_>>().join("\n"), "zeroscale status NAME")
 }
 
 /// What the table has no column for.
-fn notes(instance: &Instance) -> String {
+fn notes(instance: &Instance, rows: &[Summary]) -> String {
     let mut text = String::new();
-    for revision in &instance.revisions {
-        if let Some(obstacle) = &revision.obstacle {
-            let _ = writeln!(text, "note: {}: {}", revision.status.service, input::printable(obstacle));
+    for Summary { name, condition, .. } in rows {
+        if let Some(obstacle) = &condition.obstacle {
+            let _ = writeln!(text, "note: {name}: {}", input::printable(obstacle));
         }
+    }
+    let failing = rows.iter().filter(|row| row.condition.state == State::Failing);
+    let failing = BTreeSet::from_iter(failing.map(|row| row.name.as_str()));
+    for revision in &instance.revisions {
         if let Some(left) = revision.asleep_for_seconds.map(rough_span) {
             let service = &revision.status.service;
             let _ = writeln!(text, "note: {service}: `zeroscale sleep` holds its requests for another {left}");
         }
         // A service that fails now has its error above.
-        if !revision.is_failing()
+        if !failing.contains(revision.service_name())
             && let Some(exit) = &revision.last_exit
             && exit.since_seconds < NOTE_SECONDS
         {
@@ -73,11 +78,9 @@ fn table(services: &[Summary], name: impl Fn(&Summary) -> String) -> String {
         let _ = writeln!(text, "{}", padded.join("  ").trim_end());
     }
     for service in services {
-        if let Some(error) = &service.error {
-            let _ = writeln!(text, "error: {}: {}", name(service), input::printable(error));
-        }
-        for warning in &service.warnings {
-            let _ = writeln!(text, "warning: {}: {}", name(service), input::printable(warning));
+        for problem in &service.condition.problems {
+            let Some(label) = layout::label_of(problem) else { continue };
+            let _ = writeln!(text, "{label}: {}: {}", name(service), input::printable(&problem.line));
         }
     }
     text
@@ -98,28 +101,7 @@ fn cells(service: &Summary, name: String) -> [String; HEADINGS.len()] {
     };
     let [last_used, sleeps_in, memory] = [usage.last_used_seconds.map(ago), sleeps_in, usage.memory_bytes.map(size)]
         .map(|cell| cell.unwrap_or_else(|| "-".to_owned()));
-    [name, state(service).to_owned(), pods, last_used, sleeps_in, memory]
-}
-
-fn state(service: &Summary) -> &'static str {
-    match service.state {
-        State::Unknown => "unknown",
-        State::Failing => "failing",
-        State::TriggerFailing => "trigger failing",
-        State::EditFailed => "edit failed",
-        State::Degraded => "degraded",
-        State::Blocked => "no room",
-        State::Waking => "waking",
-        State::NotReady => "not ready",
-        State::ScalingUp => "scaling up",
-        // Panic mode is the usual response to a burst, and no fault.
-        State::Panic if service.wanted > Some(service.ready) => "scaling up",
-        State::Panic | State::Running => "running",
-        State::ScalingDown if service.wanted == Some(0) => "stopping",
-        State::ScalingDown => "scaling down",
-        State::Dozing => "dozing",
-        State::Asleep => "asleep",
-    }
+    [name, service.condition.label.to_owned(), pods, last_used, sleeps_in, memory]
 }
 
 #[cfg(test)]

@@ -5,8 +5,11 @@
 use super::manifest::{Manifest, subject_of};
 use super::service::Source;
 use super::yaml::{Blame, Errors};
+use activator::Activator;
 use routes::Host;
 use std::path::PathBuf;
+use std::sync::Arc;
+use tokio::sync::watch;
 
 /// A service whose description has an error.
 pub(super) struct Broken {
@@ -91,6 +94,17 @@ fn consequences(manifest: &Manifest, earlier: &Manifest) -> Option<Blame> {
         }
     }
     errors.blame()
+}
+
+/// Keeps the activator told of the services that are left out, so that their addresses and `status` can say why.
+pub(super) async fn announce(mut in_force: watch::Receiver<Arc<Manifest>>, activator: Activator) {
+    in_force.mark_changed();
+    while in_force.changed().await.is_ok() {
+        let manifest = in_force.borrow_and_update().clone();
+        let left_out = manifest.broken.iter().filter(|(_, broken)| !broken.is_kept);
+        let mistakes = left_out.map(|(name, broken)| (input::printable(name), input::printable(&broken.error)));
+        activator.list_unserved(mistakes.collect());
+    }
 }
 
 impl Broken {

@@ -11,7 +11,7 @@ use super::template::Template;
 use super::traffic::Target;
 use super::triggers::{self, Sources, Triggers};
 use super::yaml::{self, Field};
-use super::{guards, needs, revision};
+use super::{guards, needs, origins, revision};
 use crate::settings::{how_to_scale_out, not_for_containers, refusal_for_run_command};
 use http::uri::Authority;
 use knative::annotations::without_cluster;
@@ -20,7 +20,7 @@ use routes::Host;
 use routes::guards::Guards;
 use routes::service::ServiceRules;
 use runtime::net::listen::parse_address;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::num::NonZeroU16;
 use std::path::{Path, PathBuf};
@@ -46,6 +46,8 @@ pub(super) struct Service {
     /// Its file, and those that it names.
     pub(super) files: Vec<PathBuf>,
     pub(super) form: Form,
+    /// See [`origins::written`].
+    pub(super) written: BTreeMap<&'static str, String>,
     /// The last is the latest. Those before it have names.
     pub(super) templates: Vec<(Option<Name>, Arc<Template>)>,
     pub(super) traffic: Vec<Target>,
@@ -149,6 +151,7 @@ impl Draft<'_> {
             text: Arc::default(),
             files: Vec::new(),
             form: own.form(),
+            written: origins::written(&own, &template),
             templates: vec![(None, Arc::new(template))],
             traffic: Target::all_to_latest(),
             rewritten_host: rewritten_host(&own.get(REWRITE), &hosts),

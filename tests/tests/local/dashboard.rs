@@ -55,6 +55,24 @@ fn in_chromium_the_page_is_usable_with_1000_services_and_stalled_viewers() {
     in_chromium("scale");
 }
 
+#[test]
+#[ignore = "needs Chromium"]
+fn in_chromium_the_page_status_and_why_agree_on_each_state_of_a_broken_service() {
+    in_chromium("broken");
+}
+
+#[test]
+#[ignore = "needs Chromium"]
+fn in_chromium_an_instance_is_lost_until_it_returns() {
+    in_chromium("outage");
+}
+
+#[test]
+#[ignore = "needs Chromium"]
+fn in_chromium_the_list_keeps_its_view_in_its_address() {
+    in_chromium("address");
+}
+
 /// A command that serves the dashboard, with a private folder for admin sockets and programs.
 struct Ui {
     process: Process,

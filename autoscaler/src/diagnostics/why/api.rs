@@ -2,11 +2,11 @@
 //! service, a revision or `namespace/revision`.
 
 use super::{Explanation, Refused, time, words};
-use crate::Autoscaler;
+use crate::diagnostics::admin::Reports;
 use model::moment::Moment;
 use runtime::clock;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 
 /// The endpoint's path prefix.
 pub(crate) const PREFIX: &str = "/why/";
@@ -53,14 +53,7 @@ impl Fault {
 
 /// Responds with the explanation, and with what the platform says about each revision now. Returns `None` if the path
 /// is not this endpoint's.
-pub(crate) fn answer(
-    autoscaler: &Autoscaler,
-    obstacles: &BTreeMap<String, String>,
-    advice: &BTreeMap<String, Vec<String>>,
-    path: &str,
-    query: Option<&str>,
-    now: Moment,
-) -> Option<Answer> {
+pub(crate) fn answer(reports: &impl Reports, path: &str, query: Option<&str>, now: Moment) -> Option<Answer> {
     let name = percent_decode(path.strip_prefix(PREFIX)?);
     // If a parameter repeats, its last value applies.
     let parameters: HashMap<String, String> = query.unwrap_or_default().split('&').map(parse_parameter).collect();
@@ -75,16 +68,11 @@ pub(crate) fn answer(
         let no_suggestions = Vec::new();
         return Some(refuse(&name, at, Refused::Unknown(no_suggestions)));
     }
-    let mut revisions = match autoscaler.explanations(&name, at.map(clock::from_wall), now) {
+    let mut revisions = match reports.autoscaler().explanations(&name, at.map(clock::from_wall), now) {
         Ok(revisions) => revisions,
         Err(refused) => return Some(refuse(&name, at, refused)),
     };
-    if at.is_none() {
-        for explanation in &mut revisions {
-            explanation.obstacle = obstacles.get(&explanation.why.revision).cloned();
-            explanation.advice = advice.get(&explanation.why.revision).cloned().unwrap_or_default();
-        }
-    }
+    reports.amend(&mut revisions);
     if parameters.get("format").is_some_and(|format| format == "text") {
         Some(Answer { code: 200, json: false, body: words::explain(&revisions, &zone) })
     } else {

@@ -17,7 +17,7 @@ use crate::scaler::schedule::Schedule;
 use crate::scaler::wakes::Wake;
 use model::compat::Compat;
 use model::moment::Moment;
-use model::revision::{Metric, RevisionId};
+use model::revision::RevisionId;
 use model::service::{Path, Pod, ServiceView};
 use policy::load::collect::Collection;
 use policy::load::window::Window as LoadWindow;
@@ -36,9 +36,6 @@ use std::time::Duration;
 /// longer.
 const DOWN_AFTER: Duration = Duration::from_secs(10);
 const DOWN_AFTER_TICKS: u32 = 3;
-/// The number of seconds whose load counts as the present load. The newest seconds may still lack reports, so a single
-/// second is not enough.
-const RECENT_SECONDS: usize = 3;
 
 /// A copy of the parts of a [`Decider`] that an explanation needs.
 #[derive(Clone, Debug)]
@@ -110,7 +107,6 @@ impl Inquiry {
             doze: DozeReport::of(&self.view, now),
             needs: self.needs.clone(),
             woken: self.wake_before(now, now),
-            has_only_open_requests: self.has_only_open_requests(now),
             ..self.with_decisions(why, before, newest, after)
         }
     }
@@ -192,18 +188,6 @@ impl Inquiry {
     fn wake_before(&self, at: Moment, now: Moment) -> Option<WakeReport> {
         let wake = self.last_wake.as_deref().filter(|wake| wake.at <= at)?;
         Some(WakeReport::of(wake, now))
-    }
-
-    /// Whether requests are in flight although none has arrived recently.
-    fn has_only_open_requests(&self, now: Moment) -> bool {
-        self.has_recent_load(Metric::Concurrency, now) && !self.has_recent_load(Metric::Rps, now)
-    }
-
-    /// Whether any of the last [`RECENT_SECONDS`] had a load that rounds to at least one request.
-    fn has_recent_load(&self, metric: Metric, now: Moment) -> bool {
-        let (stable, _) = self.collection.windows_of(metric);
-        let recent = stable.seconds(now).into_iter().rev().take(RECENT_SECONDS);
-        recent.flatten().any(|load| load >= 0.5)
     }
 
     fn inputs(&self, now: Moment) -> Inputs {

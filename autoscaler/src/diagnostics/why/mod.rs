@@ -8,7 +8,7 @@
 //! | the setting behind each limit | `settings` |
 //! | suggestions for a mistyped name | `near` |
 //! | parsing and formatting times | [`time`] |
-//! | text output | [`words`], `lead` |
+//! | text output | [`words`] |
 //! | the admin endpoint | [`api`] |
 //!
 //! Explanations are computed on demand from a copy of the state, so they do not block
@@ -18,7 +18,6 @@ pub mod api;
 mod backlog;
 mod forecast;
 pub(crate) mod inquiry;
-mod lead;
 mod near;
 mod settings;
 pub mod time;
@@ -36,6 +35,7 @@ use backlog::BacklogReport;
 use model::moment::Moment;
 pub(crate) use near::similar_names;
 use serde::{Deserialize, Serialize};
+pub use settings::OF_TRIGGERS;
 use std::sync::Arc;
 
 /// Maximum revisions explained for one service.
@@ -73,19 +73,19 @@ pub struct Explanation {
     pub(crate) needs: Option<NeedsReport>,
     /// What keeps one of its pods from being ready; `None` for a past time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) obstacle: Option<String>,
+    pub obstacle: Option<String>,
     /// The last wake-up, if that was before the requested time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) woken: Option<WakeReport>,
-    /// Whether requests are in flight although none has arrived recently; false for a past time.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) has_only_open_requests: bool,
+    /// The service's state on one machine; `None` for a past time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verdict: Option<Verdict>,
     /// The ready pods whose load is unknown; empty for a past time.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) silent_pods: Vec<Arc<str>>,
     /// What the platform advises the owner, as sentences.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) advice: Vec<String>,
+    pub advice: Vec<String>,
 }
 
 impl From<Why> for Explanation {
@@ -102,11 +102,22 @@ impl From<Why> for Explanation {
             needs: None,
             obstacle: None,
             woken: None,
-            has_only_open_requests: false,
+            verdict: None,
             silent_pods: Vec::new(),
             advice: Vec::new(),
         }
     }
+}
+
+/// A service's state, as `status` and the dashboard show it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Verdict {
+    /// Such as `failing`.
+    pub state: String,
+    /// The state and its reason, without the subject and the full stop, such as `is starting`.
+    pub sentence: String,
+    /// What is wrong, the worst first.
+    pub problems: Vec<String>,
 }
 
 /// The explanation for one revision. Times are Unix seconds.
@@ -257,11 +268,15 @@ pub struct Limit {
 /// One setting, and where it can be changed.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Setting {
-    /// Knative's name for the setting, if it has one.
+    /// The setting's row in the table, if it has one.
+    #[serde(skip)]
+    pub row: Option<&'static model::settings::Setting>,
+    /// Knative's name for the setting, if it has one. On one machine, it is the name that the user writes.
     pub name: String,
     /// The current value, formatted for display.
     pub value: String,
-    /// The places that can set the value: an annotation, a key of a config map, a flag, or a key of a file.
+    /// The places that can set the value: an annotation, a key of a config map, a flag, or a key of a file. On one
+    /// machine, it is only the one in force.
     pub places: Vec<String>,
 }
 

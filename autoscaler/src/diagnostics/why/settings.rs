@@ -12,6 +12,9 @@ use policy::hpa::{Policy, PolicyKind, Select, Settings};
 use policy::scaling::limit::LimitKind;
 use policy::signal::{Rule, SignalSpec};
 
+/// The place of the settings that come with a service's triggers.
+pub const OF_TRIGGERS: &str = "the ScaledService or the --triggers file";
+
 /// Adds a description and the responsible setting to a limit that applied.
 pub(super) fn describe_limit(applied: LimitStatus, spec: &ServiceSpec, signals: Option<&SignalSpec>) -> Limit {
     let LimitStatus { limit: name, from, to } = applied;
@@ -114,7 +117,7 @@ fn setting_of_rule(rule: Rule, raised_count: bool, spec: &SignalSpec) -> Option<
         Rule::Cooldown => ("cooldownPeriod", format!("{:?}", spec.cooldown)),
         _ => return None,
     };
-    Some(setting_at(name, &value, "the ScaledService or the --triggers file"))
+    Some(setting_at(name, &value, OF_TRIGGERS))
 }
 
 fn describe_policies(policies: &[Policy], select: Select) -> String {
@@ -130,7 +133,7 @@ fn describe_policy(policy: &Policy) -> String {
 }
 
 /// Describes a row of the settings table: its value in `spec`, and its spelling on each platform.
-fn setting_from_table(row: &table::Setting, spec: &ServiceSpec) -> Setting {
+fn setting_from_table(row: &'static table::Setting, spec: &ServiceSpec) -> Setting {
     // `zeroscale run` and a ScaledService have no initial scale, and start with their minimum scale instead.
     let zeroscale_row = if *row == table::INITIAL_SCALE { &table::MIN_SCALE } else { row };
     // Only a setting with a flag has a heading in `--help`.
@@ -144,10 +147,11 @@ fn setting_from_table(row: &table::Setting, spec: &ServiceSpec) -> Setting {
         ("ScaledService spec.", zeroscale_row.resource),
     ];
     let places = spellings.iter().filter(|(_, key)| !key.is_empty()).map(|(prefix, key)| format!("{prefix}{key}"));
-    Setting { name: knative_name(row).to_owned(), value: row.text(&row.of(spec)), places: places.collect() }
+    let name = knative_name(row).to_owned();
+    Setting { row: Some(row), name, value: row.text(&row.of(spec)), places: places.collect() }
 }
 
 /// Describes a setting that is not in the table, and that is set in only one `place`.
 fn setting_at(name: &str, value: &str, place: &str) -> Setting {
-    Setting { name: name.to_owned(), value: value.to_owned(), places: vec![place.to_owned()] }
+    Setting { row: None, name: name.to_owned(), value: value.to_owned(), places: vec![place.to_owned()] }
 }

@@ -4,7 +4,7 @@
 //! An explanation of a past time has no [`Why::inputs`], so its block leaves out what only the inputs can tell.
 
 use super::time::format_local;
-use super::{Change, Changes, Decision, Explanation, Inputs, Limit, Load, Setting, Why, Window, lead};
+use super::{Change, Changes, Decision, Explanation, Inputs, Limit, Load, Setting, Why, Window};
 use crate::diagnostics::signals::{SignalsReport, describe_inputs};
 use crate::diagnostics::text::{self, Calculation, Rows, number, pods};
 use jiff::tz::TimeZone;
@@ -29,15 +29,36 @@ pub fn explain(explanations: &[Explanation], zone: &TimeZone) -> String {
     blocks.join("\n")
 }
 
-/// Like [`explain`], for an instance on one machine. Each block is preceded by a plain sentence.
+/// Like [`explain`], for an instance on one machine. Each service begins with a plain sentence.
 pub fn explain_local(explanations: &[Explanation], zone: &TimeZone) -> String {
     let mut blocks = Vec::new();
+    let mut last_lead = String::new();
     for explanation in explanations {
+        let lead = lead(explanation);
+        // The revisions of a service have the same verdict.
+        let shown_lead = if lead == last_lead { "" } else { &lead };
         let block = Block { is_local: true, ..Block::new(explanation, zone) };
         let advice = String::from_iter(explanation.advice.iter().map(|advice| format!("Advice: {advice}.\n")));
-        blocks.push(format!("{}\n{advice}\n{}", lead::sentence(explanation), block.render()));
+        blocks.push(format!("{shown_lead}{advice}\n{}", block.render()).trim_start().to_owned());
+        last_lead = lead;
     }
     blocks.join("\n")
+}
+
+/// Returns the lines that say what the service does, and what is wrong with it.
+fn lead(explanation: &Explanation) -> String {
+    let Why { service, decision, inputs, .. } = &explanation.why;
+    match (&explanation.verdict, decision) {
+        (Some(verdict), _) => {
+            let problems = String::from_iter(verdict.problems.iter().map(|problem| format!("Problem: {problem}\n")));
+            format!("{service} {}.\n{problems}", verdict.sentence)
+        }
+        // Only an explanation of the present has inputs.
+        (None, Some(decision)) if inputs.is_none() => {
+            format!("At that time, {service} was meant to have {}.\n", pods(decision.wanted.unwrap_or(0).into()))
+        }
+        (None, _) => String::new(),
+    }
 }
 
 fn describe_silent_pods(names: &[std::sync::Arc<str>]) -> String {
@@ -162,7 +183,9 @@ impl<'a> Block<'a> {
     /// Adds the rows that only some revisions have.
     fn add_details(&mut self) {
         let explanation = self.explanation;
-        if let Some(error) = self.why.inputs.as_ref().and_then(|inputs| inputs.trouble.as_ref()) {
+        if let Some(error) = self.why.inputs.as_ref().and_then(|inputs| inputs.trouble.as_ref())
+            && !(self.is_local && explanation.verdict.is_some())
+        {
             self.rows.add("error", error);
         }
         if let Some(needs) = &explanation.needs {
@@ -397,7 +420,7 @@ fn calculation<'a>(load: &'a Load, metric: &'a str) -> Calculation<'a> {
 /// Describes a limit in one line, followed by two lines for its setting if it has one.
 fn limit_lines(limit: &Limit) -> String {
     let mut lines = format!("{}: {}\n", text::limit(&limit.limit, limit.from, limit.to), limit.what);
-    if let Some(Setting { name, value, places }) = &limit.setting {
+    if let Some(Setting { name, value, places, .. }) = &limit.setting {
         let places: Vec<_> = places.iter().map(|place| shorten_place(place, name)).collect();
         let _ = writeln!(lines, "  {name} = {value}\n  set by: {}", places.join(", "));
     }
@@ -442,6 +465,7 @@ mod tests {
                 to: 2,
                 what: "panic mode never scales down".to_owned(),
                 setting: Some(Setting {
+                    row: None,
                     name: "panic-threshold-percentage".to_owned(),
                     value: "200".to_owned(),
                     places: vec![

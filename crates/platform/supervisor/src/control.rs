@@ -154,6 +154,12 @@ impl Control {
         self.registry.lock().histories.clone()
     }
 
+    /// Why each revision's last start failed, or that of a service that it waits for. Unlike a snapshot's start failure
+    /// it refuses no request, so it can stay until a start succeeds.
+    pub fn failed_starts(&self) -> BTreeMap<RevisionId, String> {
+        crate::needs::failed_starts(&self.registry.lock())
+    }
+
     /// What a pod of each revision waits for, as a clause. Its container's obstacle comes before a probe.
     pub fn obstacles(&self) -> BTreeMap<RevisionId, String> {
         let registry = self.registry.lock();

@@ -154,16 +154,6 @@ pub(super) fn readiness_hint(app: &App) -> String {
     )
 }
 
-/// A suffix that quotes the app's last line on stderr. Some apps print their fatal error on stdout, so that
-/// stream's last line stands in if there is none.
-pub(super) fn output_suffix(stdout: &str, stderr: &str) -> String {
-    match (stdout.trim(), stderr.trim()) {
-        ("", "") => String::new(),
-        (line, "") => format!("; its last line on stdout: {line}"),
-        (_, line) => format!("; its last line on stderr: {line}"),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -13,6 +13,8 @@ pub struct History {
     pub restarts: u32,
     /// The last of those, or a later kill after the stop timeout, in words.
     pub last_exit: Option<(Instant, String)>,
+    /// Why its last start failed, until a process becomes ready.
+    pub(super) failed_start: Option<String>,
     pub has_been_ready: bool,
     /// The last process had been ready, and exited with 0, as a worker may after its job.
     pub has_completed: bool,
@@ -40,6 +42,7 @@ impl History {
 
     pub(super) fn became_ready(&mut self, now: Instant) {
         self.has_been_ready = true;
+        self.failed_start = None;
         self.ready_since.get_or_insert(now);
     }
 

@@ -7,13 +7,14 @@ use crate::container::existing::Handle;
 use crate::container::run::Run;
 use crate::exec::Exec;
 use crate::expand::{CommandLine, expand};
-use crate::output::{LastLine, Pump, Stream};
+use crate::output::{LastWords, Pump, Stream};
 use crate::port::Port;
 use crate::reaper::{Launch, Spawn};
 use crate::stop_order::Member;
 use crate::workload::Workload;
 use crate::{Shared, describe, drain};
 use model::service::PodName;
+use parking_lot::Mutex;
 use runtime::net::fds::{Room, Taken};
 use rustix::io::Errno;
 use rustix::pipe::{PipeFlags, pipe_with};
@@ -64,8 +65,8 @@ pub(super) enum Input {
 struct Readers {
     pumps: JoinSet<()>,
     finish: CancellationToken,
-    last_stdout: Arc<LastLine>,
-    last_stderr: Arc<LastLine>,
+    last_stdout: Arc<Mutex<LastWords>>,
+    last_stderr: Arc<Mutex<LastWords>>,
 }
 
 /// A pod's port, its output, its lease port, its sidecar's copy of that, and a probe.
@@ -177,9 +178,12 @@ impl Launched {
         }
     }
 
-    /// A message suffix that quotes the app's last line.
+    /// A message suffix that quotes the app. Some apps print their fatal error on stdout, so that stream stands in for
+    /// an empty stderr.
     pub(super) fn output_suffix(&self) -> String {
-        describe::output_suffix(&self.output.last_stdout.get(), &self.output.last_stderr.get())
+        let of_stderr = self.output.last_stderr.lock().quote("stderr");
+        let quote = of_stderr.or_else(|| self.output.last_stdout.lock().quote("stdout"));
+        quote.map(|quote| format!("; {quote}")).unwrap_or_default()
     }
 }
 
@@ -187,14 +191,14 @@ impl Readers {
     /// Also returns the write ends of standard output and standard error.
     fn open(shared: &Shared, pod: &PodName, app: &App) -> io::Result<(Readers, [OwnedFd; 2])> {
         let mut readers = Readers::default();
-        let mut open = |stream, last_line: &Arc<LastLine>| -> io::Result<OwnedFd> {
+        let mut open = |stream, last_words: &Arc<Mutex<LastWords>>| -> io::Result<OwnedFd> {
             let (from, to) = pipe_with(PipeFlags::CLOEXEC)?;
             let pump = Pump {
                 pod: Arc::clone(pod),
                 revision: app.revision.clone(),
                 stream,
                 output: shared.config.output.clone(),
-                last_line: last_line.clone(),
+                last_words: last_words.clone(),
             };
             readers.pumps.spawn(pump.run(pipe::Receiver::from_owned_fd(from)?, readers.finish.clone()));
             Ok(to)

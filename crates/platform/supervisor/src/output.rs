@@ -4,9 +4,11 @@
 //! are dropped and counted. It is never blocked indefinitely, and memory is bounded.
 
 mod backlog;
+mod last_words;
 mod lines;
 
 use backlog::Backlog;
+pub(super) use last_words::LastWords;
 use lines::{Lines, TokenBucket, without_styling};
 use model::revision::RevisionId;
 use model::service::PodName;
@@ -81,34 +83,13 @@ fn log(line: Line<'_>) {
     }
 }
 
-/// The last non-empty line of a stream, which often explains a crash.
-#[derive(Debug, Default)]
-pub(super) struct LastLine(Mutex<String>);
-
-/// Longest kept last line, in bytes.
-const LAST_LINE_MAX: usize = 200;
-
-impl LastLine {
-    pub(super) fn get(&self) -> String {
-        self.0.lock().clone()
-    }
-
-    fn set(&self, text: &str) {
-        if !text.trim().is_empty() {
-            let mut last = self.0.lock();
-            last.clear();
-            last.push_str(&text[..text.floor_char_boundary(LAST_LINE_MAX)]);
-        }
-    }
-}
-
 /// One stream of one process, and where its lines go.
 pub(super) struct Pump {
     pub(super) pod: PodName,
     pub(super) revision: RevisionId,
     pub(super) stream: Stream,
     pub(super) output: Output,
-    pub(super) last_line: Arc<LastLine>,
+    pub(super) last_words: Arc<Mutex<LastWords>>,
 }
 
 /// Bytes per read: the capacity of a pipe.
@@ -177,7 +158,7 @@ impl Pump {
 
     fn pass(&self, line: &[u8]) {
         let text = input::printable(&without_styling(&String::from_utf8_lossy(line)));
-        self.last_line.set(&text);
+        self.last_words.lock().add(&text);
         self.emit(self.stream, &text);
     }
 

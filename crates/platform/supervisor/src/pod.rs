@@ -473,7 +473,7 @@ impl PodTask {
     /// Logs a failure that the next process may not have, and reports it once it has repeated.
     async fn count_failure(&mut self, text: String, was_ready: bool) {
         warn!(pod = %self.name, "{text}");
-        self.note(|history| history.crashed(&text, Instant::now()));
+        self.note_crash(&text, was_ready);
         self.failures = self.failures.saturating_add(1);
         self.failed_starts = if was_ready { 0 } else { self.failed_starts.saturating_add(1) };
         if self.failed_starts >= CRASHES_MAX {
@@ -487,9 +487,20 @@ impl PodTask {
             Some(limit) => limit.report(),
             None => warn!(pod = %self.name, "{}", failure.text),
         }
-        self.note(|history| history.crashed(&failure.text, Instant::now()));
+        self.note_crash(&failure.text, false);
         self.failures = self.failures.saturating_add(1);
         self.report(PodEvent::Failed(failure)).await;
+    }
+
+    /// A pod that fails beside another says nothing about the service's next start from zero.
+    fn note_crash(&self, text: &str, was_ready: bool) {
+        let is_failed_start = !was_ready && !self.has_other_copy();
+        self.note(|history| {
+            history.crashed(text, Instant::now());
+            if is_failed_start {
+                history.failed_start = Some(text.to_owned());
+            }
+        });
     }
 
     /// Stops the process, and tells the user if it had to be killed. That happens at the end of `patience`, or without

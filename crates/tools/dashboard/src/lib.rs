@@ -13,7 +13,6 @@ mod server;
 mod service;
 pub mod summary;
 mod viewers;
-mod warnings;
 
 use bytes::Bytes;
 use http_proxy::server::side;
@@ -73,14 +72,13 @@ impl Dashboard {
         format!("http://{address}/?token={}", self.0.token)
     }
 
-    /// The path and query to request from the sources.
+    /// The path and query to request from the sources. Only the services that somebody views come with their output.
     pub fn status_path(&self) -> String {
-        if self.0.model.lock().service_count() <= FULL_STATUS_SERVICES_MAX {
-            return "/status".to_owned();
-        }
+        let is_brief = self.0.model.lock().service_count() > FULL_STATUS_SERVICES_MAX;
         let viewers = self.0.viewers.lock();
         let logs = viewers.services().map(|service| ("log", service));
-        format!("/status?{}", form_urlencoded::Serializer::new("brief".to_owned()).extend_pairs(logs).finish())
+        let start = if is_brief { "brief" } else { "" };
+        format!("/status?{}", form_urlencoded::Serializer::new(start.to_owned()).extend_pairs(logs).finish())
     }
 
     /// Takes the body of a source's `/status`, or the reason why there is none.

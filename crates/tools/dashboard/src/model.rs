@@ -9,8 +9,12 @@ use serde::Serialize;
 use status::Document;
 use std::collections::{BTreeMap, HashMap};
 
-/// How long a source that has gone stays on the page, and a service that has gone keeps its history.
+/// How long a service that has gone keeps its history, and the autoscalers have to take over from one that has gone.
 const LINGER_SECONDS: f64 = 60.0;
+/// The sources that have gone and stay on the page. Beyond that, the one that went first is forgotten.
+const GONE_MAX: usize = 16;
+/// That of every service on one machine.
+const LOCAL_NAMESPACE: &str = "default";
 
 #[derive(Default)]
 pub(crate) struct Model {
@@ -84,7 +88,7 @@ impl Model {
     pub(crate) fn remove(&mut self, name: &str, now: f64) {
         if let Some(source) = self.sources.get_mut(name) {
             source.error = Some("not running".to_owned());
-            source.removed_at = Some(now);
+            source.removed_at.get_or_insert(now);
         }
     }
 
@@ -93,15 +97,9 @@ impl Model {
         self.version += 1;
         self.now = now;
         self.services = self.fold(false);
+        self.forget_replaced(now);
         let mut lost = self.fold(true);
         lost.retain(|id, _| !self.services.contains_key(id));
-        // A source that has gone is worth showing only while no other one has its services.
-        self.sources.retain(|_, source| {
-            let is_missed = |status: &Report| ids(status).any(|id| lost.contains_key(&id));
-            source
-                .removed_at
-                .is_none_or(|at| now - at < LINGER_SECONDS && source.status.as_ref().is_some_and(is_missed))
-        });
         self.services.append(&mut lost);
         for (id, service) in &self.services {
             let (listed, history) = self.histories.entry(id.clone()).or_default();
@@ -116,6 +114,30 @@ impl Model {
         });
     }
 
+    /// A source that has gone stays until another does its work, so that an outage never looks like an idle system.
+    /// `services` must be those of the sources that respond.
+    fn forget_replaced(&mut self, now: f64) {
+        let responding = self.sources.values().filter(|source| source.error.is_none());
+        let responding = Vec::from_iter(responding.filter_map(|source| source.status.as_ref()));
+        let is_missed = |status: &Report, since: f64| {
+            let mut peers = responding.iter().filter(|other| other.kind == status.kind);
+            match status.kind {
+                "instance" => !peers.any(|other| other.succeeds(status)),
+                "autoscaler" if peers.next().is_none() => true,
+                // Its services may have been deleted meanwhile.
+                _ => now - since < LINGER_SECONDS && ids(status).any(|id| !self.services.contains_key(&id)),
+            }
+        };
+        let missed = self.sources.iter().filter_map(|(name, source)| {
+            let (status, since) = source.status.as_ref().zip(source.removed_at)?;
+            is_missed(status, since).then(|| (since, name.clone()))
+        });
+        let mut missed = Vec::from_iter(missed);
+        missed.sort_by(|a, b| b.0.total_cmp(&a.0));
+        missed.truncate(GONE_MAX);
+        self.sources.retain(|name, source| source.removed_at.is_none() || missed.iter().any(|(_, kept)| kept == name));
+    }
+
     /// The services of the sources that are lost, or of those that are not.
     fn fold(&self, is_lost: bool) -> BTreeMap<String, Service> {
         let sources = self.sources.values().filter(|source| source.error.is_some() == is_lost);
@@ -126,20 +148,18 @@ impl Model {
         }
         let mut services = BTreeMap::<String, Service>::new();
         for status in statuses {
+            for (name, mistake) in &status.unserved {
+                let service = Service::new(status, LOCAL_NAMESPACE, name, is_lost);
+                services
+                    .insert(id(status, LOCAL_NAMESPACE, name), Service { unserved: Some(mistake.clone()), ..service });
+            }
             for (id, revision) in ids(status).zip(&status.revisions) {
                 if self.namespace.as_deref().is_some_and(|namespace| namespace != revision.namespace()) {
                     continue;
                 }
                 let name = &revision.status.revision;
-                let service = services.entry(id).or_insert_with(|| Service {
-                    place: status.place.as_deref().unwrap_or(revision.namespace()).to_owned(),
-                    url: status.url(&revision.status.service),
-                    hosts: status.hosts(&revision.status.service),
-                    failed_edit: status.failed_edit(&revision.status.service),
-                    is_local: status.place.is_some(),
-                    is_lost,
-                    ..Service::default()
-                });
+                let new = || Service::new(status, revision.namespace(), revision.service_name(), is_lost);
+                let service = services.entry(id).or_insert_with(new);
                 // Two autoscalers list a revision while it moves from one to the other.
                 let Err(place) = service.revisions.binary_search_by(|of| of.status.revision.cmp(name)) else {
                     continue;
@@ -170,7 +190,7 @@ impl Model {
 
     /// The name by which the status API knows a service.
     pub(crate) fn service_name(&self, id: &str) -> Option<String> {
-        Some(self.services.get(id)?.revisions.first()?.status.service.clone())
+        Some(self.services.get(id)?.name.clone())
     }
 
     /// All rows, as JSON.
@@ -199,9 +219,14 @@ impl Model {
 
 /// The key of each revision's service.
 fn ids(status: &Report) -> impl Iterator<Item = String> {
-    let instance = status.place.as_ref().map(|place| format!("{place}/")).unwrap_or_default();
-    let revisions = status.revisions.iter();
-    revisions.map(move |revision| format!("{instance}{}/{}", revision.namespace(), revision.service_name()))
+    status.revisions.iter().map(|revision| id(status, revision.namespace(), revision.service_name()))
+}
+
+fn id(status: &Report, namespace: &str, name: &str) -> String {
+    match &status.place {
+        Some(place) => format!("{place}/{namespace}/{name}"),
+        None => format!("{namespace}/{name}"),
+    }
 }
 
 #[cfg(test)]

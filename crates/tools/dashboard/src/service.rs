@@ -1,15 +1,15 @@
 //! Folds the revisions of a service into the figures that the page shows.
 
 use crate::history::Figures;
-use crate::summary::{State, Summary, Usage};
-use crate::warnings;
+use crate::report::Report;
+use crate::summary::{Summary, Usage};
 use activator::traffic::{ColdStartTimes, LastRequest, Outcomes, Percentiles, Recent};
 use autoscaler::diagnostics::report::RevisionReport;
 use autoscaler::diagnostics::signals::SignalReport;
 use autoscaler::diagnostics::sleep::WakeReport;
 use autoscaler::diagnostics::status::{DecisionStatus, RevisionStatus};
 use serde::Serialize;
-use status::{LastExit, Revision};
+use status::{Condition, LastExit, Revision};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -19,6 +19,8 @@ const SIGNALS_MAX: usize = 6;
 /// One service, as last reported.
 #[derive(Default)]
 pub(crate) struct Service {
+    pub(crate) namespace: String,
+    pub(crate) name: String,
     /// The address of its local instance, or else its namespace.
     pub(crate) place: String,
     /// Where a local service takes requests.
@@ -27,10 +29,14 @@ pub(crate) struct Service {
     pub(crate) hosts: Vec<String>,
     /// Why its last edit has not taken effect.
     pub(crate) failed_edit: Option<String>,
+    /// The mistake that keeps it from being served.
+    pub(crate) unserved: Option<String>,
+    /// Its last output, which a local instance sends while somebody views the service.
+    pub(crate) last_lines: Option<Vec<String>>,
     pub(crate) is_local: bool,
     /// Its source does not respond, so the figures are out of date.
     pub(crate) is_lost: bool,
-    /// Sorted by name; never empty.
+    /// Sorted by name. A service that is `unserved` may have none.
     pub(crate) revisions: Vec<Arc<Revision>>,
     pub(crate) requests: Requests,
 }
@@ -54,7 +60,8 @@ pub(crate) struct Row<'a> {
     place: &'a str,
     url: Option<&'a str>,
     is_worker: bool,
-    state: State,
+    #[serde(flatten)]
+    condition: Condition,
     wanted: Option<u64>,
     ready: Option<u64>,
     path: Option<&'a str>,
@@ -64,23 +71,6 @@ pub(crate) struct Row<'a> {
     held: Option<usize>,
     rate: Option<f64>,
     decision: Option<&'a DecisionStatus>,
-    /// The first sentence of `why`, without its subject.
-    state_in_words: Option<String>,
-    trouble: Option<&'a str>,
-    /// Its last exit, while it keeps crashing.
-    crash: Option<&'a str>,
-    /// What keeps one of its pods from being ready.
-    obstacle: Option<&'a str>,
-    /// The name and the error of each trigger that fails.
-    failing_triggers: Vec<(&'a str, &'a str)>,
-    /// The memory of a dozing pod, and any problems.
-    doze: Option<&'a str>,
-    /// The dependencies that its first pod waits for.
-    waiting_for: &'a [Arc<str>],
-    /// The service that keeps it from zero.
-    needed_by: Option<&'a str>,
-    failed_edit: Option<&'a str>,
-    warnings: Vec<String>,
     #[serde(flatten)]
     usage: Usage,
 }
@@ -92,7 +82,14 @@ pub(crate) struct Details<'a> {
     #[serde(flatten)]
     row: Row<'a>,
     /// The revision whose metric, windows and target label the load chart.
-    lead: &'a str,
+    lead: Option<&'a str>,
+    /// The memory of a dozing pod, and any problems.
+    doze: Option<&'a str>,
+    /// The dependencies that its first pod waits for.
+    waiting_for: &'a [Arc<str>],
+    /// The service that keeps it from zero.
+    needed_by: Option<&'a str>,
+    last_lines: Option<&'a [String]>,
     hosts: &'a [String],
     restarts: Option<u32>,
     last_exit: Option<&'a LastExit>,
@@ -112,6 +109,22 @@ pub(crate) struct Details<'a> {
 }
 
 impl Service {
+    /// A service of this source, without its revisions.
+    pub(crate) fn new(status: &Report, namespace: &str, name: &str, is_lost: bool) -> Service {
+        Service {
+            namespace: namespace.to_owned(),
+            name: name.to_owned(),
+            place: status.place.as_deref().unwrap_or(namespace).to_owned(),
+            url: status.url(name),
+            hosts: status.hosts(name),
+            failed_edit: status.failed_edit(name),
+            last_lines: status.last_lines.get(name).cloned(),
+            is_local: status.place.is_some(),
+            is_lost,
+            ..Service::default()
+        }
+    }
+
     /// Adds what one activator knows of one revision.
     pub(crate) fn add_requests(&mut self, held: usize, in_flight: usize, outcomes: Option<&Outcomes>) {
         let sums = &mut self.requests;
@@ -125,16 +138,28 @@ impl Service {
         }
     }
 
+    fn facts(&self) -> status::Service<'_> {
+        status::Service {
+            revisions: &self.revisions,
+            outcomes: self.requests.outcomes.as_ref(),
+            held: self.requests.held.unwrap_or(0),
+            unserved: self.unserved.as_deref(),
+            failed_edit: self.failed_edit.as_deref(),
+            is_local: self.is_local,
+            is_lost: self.is_lost,
+        }
+    }
+
     pub(crate) fn row<'a>(&'a self, id: &'a str) -> Row<'a> {
-        let lead = self.lead();
+        let facts = self.facts();
         let (in_flight, in_flight_is_average) = self.in_flight();
         let unknown = Row {
             id,
-            name: lead.service_name(),
+            name: &self.name,
             place: &self.place,
             url: None,
-            is_worker: lead.is_worker(),
-            state: self.state(),
+            is_worker: facts.lead().is_some_and(Revision::is_worker),
+            condition: facts.condition(),
             wanted: None,
             ready: None,
             path: None,
@@ -143,67 +168,33 @@ impl Service {
             held: None,
             rate: None,
             decision: None,
-            state_in_words: None,
-            trouble: None,
-            crash: None,
-            obstacle: None,
-            failing_triggers: Vec::new(),
-            doze: None,
-            waiting_for: &[],
-            needed_by: None,
-            failed_edit: None,
-            warnings: Vec::new(),
             usage: Usage::default(),
         };
-        if self.is_lost {
-            return unknown;
-        }
+        let Some(lead) = facts.lead().filter(|_| !self.is_lost) else { return unknown };
         Row {
             url: self.url.as_deref(),
-            wanted: self.wanted(),
-            ready: Some(self.ready()),
+            wanted: facts.wanted(),
+            ready: Some(facts.ready()),
             path: Some(lead.status.path.as_str()),
             in_flight,
             held: self.requests.held,
             rate: self.sum(|revision| revision.request_rate),
             decision: self.last_decision(),
-            state_in_words: Some(lead.state_in_words()),
-            trouble: self.start_failure(),
-            crash: self.crash(),
-            obstacle: self.revisions.iter().find_map(|revision| revision.obstacle.as_deref()),
-            failing_triggers: self.failing_triggers().collect(),
-            doze: self.revisions.iter().find_map(|revision| Some(revision.doze()?.summary.as_str())),
-            waiting_for: lead.needs().map_or(&[], |needs| &needs.waiting_for),
-            needed_by: lead.needs().and_then(|needs| needs.needed_by.as_deref()),
-            failed_edit: self.failed_edit.as_deref(),
-            warnings: self.warnings(),
             usage: self.usage(),
             ..unknown
         }
     }
 
     pub(crate) fn summary(&self) -> Summary {
-        let lead = self.lead();
-        let of_trigger =
-            self.failing_triggers().next().map(|(name, error)| format!("the trigger {name} fails: {error}"));
-        let of_crash = self.crash().map(|exit| format!("it keeps crashing: {exit}"));
+        let facts = self.facts();
         Summary {
-            namespace: lead.namespace().to_owned(),
-            name: lead.service_name().to_owned(),
-            state: self.state(),
-            ready: self.ready(),
-            wanted: self.wanted(),
+            namespace: self.namespace.clone(),
+            name: self.name.clone(),
+            condition: facts.condition(),
+            ready: facts.ready(),
+            wanted: facts.wanted(),
             usage: self.usage(),
-            error: self.start_failure().map(str::to_owned).or(of_crash).or(of_trigger),
-            warnings: self.warnings(),
         }
-    }
-
-    /// The requests of a service that cannot start fail too, which is no news.
-    fn warnings(&self) -> Vec<String> {
-        let of_requests =
-            if self.start_failure().is_some() { Vec::new() } else { warnings::of_requests(self.outcomes()) };
-        [of_requests, warnings::of_pods(self.lead(), self.outcomes())].concat()
     }
 
     fn usage(&self) -> Usage {
@@ -225,16 +216,22 @@ impl Service {
     }
 
     pub(crate) fn details<'a>(&'a self, id: &'a str) -> Details<'a> {
-        let outcomes = self.outcomes();
+        let outcomes = self.requests.outcomes.as_ref();
+        let lead = self.facts().lead();
+        let needs = lead.and_then(|lead| lead.needs());
         let wakes = self.revisions.iter().filter_map(|revision| revision.sleep.woken.as_ref());
         let exits = self.revisions.iter().filter_map(|revision| revision.last_exit.as_ref());
         Details {
             row: self.row(id),
-            lead: &self.lead().status.revision,
+            lead: lead.map(|lead| lead.status.revision.as_str()),
+            doze: self.revisions.iter().find_map(|revision| Some(revision.doze()?.summary.as_str())),
+            waiting_for: needs.map_or(&[], |needs| &needs.waiting_for),
+            needed_by: needs.and_then(|needs| needs.needed_by.as_deref()),
+            last_lines: self.last_lines.as_deref(),
             hosts: &self.hosts,
             restarts: self.is_local.then(|| self.revisions.iter().map(|revision| revision.restarts).sum()),
             last_exit: exits.min_by(|a, b| a.since_seconds.total_cmp(&b.since_seconds)),
-            needs: self.lead().needs().map_or(&[], |needs| &needs.services),
+            needs: needs.map_or(&[], |needs| &needs.services),
             revisions: self.revisions.iter().map(|revision| &revision.report).collect(),
             rejections: outcomes.map(|outcomes| &outcomes.rejections),
             cold_start_count: outcomes.map(|outcomes| outcomes.cold_start_count),
@@ -250,105 +247,27 @@ impl Service {
 
     /// What the charts show of this moment; `None` while the source is lost.
     pub(crate) fn figures(&self) -> Option<Figures> {
+        let facts = self.facts();
+        let lead = facts.lead().filter(|_| !self.is_lost)?;
         // Loads in different units cannot be added.
-        let metric = &self.lead().status.metric;
+        let metric = &lead.status.metric;
         let load = |of: fn(&RevisionStatus) -> f64| -> Option<f32> {
             let alike = self.revisions.iter().filter(|revision| revision.status.metric == *metric);
             Some(alike.map(|revision| of(&revision.status) as f32).sum()).filter(|load: &f32| load.is_finite())
         };
         let signal = |signal: &SignalReport| {
-            let pods = if signal.unit == "per-pod" { self.ready() as f64 } else { 1.0 };
+            let pods = if signal.unit == "per-pod" { facts.ready() as f64 } else { 1.0 };
             [signal.value, signal.target.map(|target| target * pods)].map(|value| value.map(|value| value as f32))
         };
-        (!self.is_lost).then(|| Figures {
+        Some(Figures {
             stable: load(|status| status.stable),
             panic: load(|status| status.panic),
             target: load(|status| status.target * f64::from(status.ready)),
-            wanted: self.wanted().map(|pods| pods as f32),
-            ready: self.ready() as f32,
+            wanted: facts.wanted().map(|pods| pods as f32),
+            ready: facts.ready() as f32,
             pods: self.revisions.iter().map(|revision| revision.status.pods.len() as f32).sum(),
-            signals: self.lead().signal_sources().take(SIGNALS_MAX).map(signal).collect(),
+            signals: lead.signal_sources().take(SIGNALS_MAX).map(signal).collect(),
         })
-    }
-
-    /// The revision with the most ready pods; among equals an active one, then the last by name.
-    fn lead(&self) -> &Revision {
-        let lead = self.revisions.iter().max_by_key(|revision| (revision.status.ready, revision.is_active()));
-        lead.expect("a service has a revision")
-    }
-
-    fn state(&self) -> State {
-        self.problem().unwrap_or_else(|| self.activity())
-    }
-
-    /// The state of a service that needs its owner's attention.
-    fn problem(&self) -> Option<State> {
-        if self.is_lost {
-            Some(State::Unknown)
-        } else if self.any_revision(Revision::is_failing) {
-            Some(State::Failing)
-        } else if self.failing_triggers().next().is_some() {
-            Some(State::TriggerFailing)
-        } else if self.failed_edit.is_some() {
-            Some(State::EditFailed)
-        } else if self.any_revision(|revision| revision.status.no_room > 0) {
-            Some(State::Blocked)
-        } else {
-            None
-        }
-    }
-
-    fn activity(&self) -> State {
-        let ready = self.ready();
-        let wanted = self.wanted().unwrap_or(ready);
-        let is_held = self.requests.held > Some(0);
-        if ready == 0 && self.is_local && self.any_revision(Revision::has_unready_pod) {
-            State::NotReady
-        } else if ready == 0 && (wanted > 0 || is_held) {
-            State::Waking
-        } else if ready > 0 && wanted > 0 && !warnings::of_requests(self.outcomes()).is_empty() {
-            State::Degraded
-        } else if ready > 0 && self.any_revision(|revision| revision.status.mode == "panic") {
-            State::Panic
-        } else if wanted > ready {
-            State::ScalingUp
-        } else if wanted < ready || self.any_revision(is_terminating) {
-            State::ScalingDown
-        } else if ready == 0 {
-            State::Asleep
-        } else if self.any_revision(|revision| revision.status.ready > 0 && revision.doze().is_none()) {
-            State::Running
-        } else {
-            State::Dozing
-        }
-    }
-
-    fn any_revision(&self, holds: fn(&Revision) -> bool) -> bool {
-        self.revisions.iter().any(|revision| holds(revision))
-    }
-
-    fn start_failure(&self) -> Option<&str> {
-        self.revisions.iter().rev().find_map(|revision| revision.status.trouble.as_deref())
-    }
-
-    fn crash(&self) -> Option<&str> {
-        self.revisions.iter().find_map(|revision| revision.crash()).map(|exit| &*exit.text)
-    }
-
-    /// The service's revisions have the same triggers. Usage cannot be read while a pod starts, which is no failure.
-    fn failing_triggers(&self) -> impl Iterator<Item = (&str, &str)> {
-        let triggers =
-            self.lead().signal_sources().filter(|signal| matches!(signal.unit.as_str(), "per-pod" | "total"));
-        let failing = triggers.filter(|signal| matches!(signal.state.as_str(), "failing" | "fallback" | "stale"));
-        failing.map(|signal| (signal.name.as_str(), signal.error.as_deref().unwrap_or("it has no recent value")))
-    }
-
-    fn wanted(&self) -> Option<u64> {
-        self.revisions.iter().map(|revision| revision.wanted().map(u64::from)).sum()
-    }
-
-    fn ready(&self) -> u64 {
-        self.revisions.iter().map(|revision| u64::from(revision.status.ready)).sum()
     }
 
     /// In a cluster, requests on the direct path pass no activator, so only the autoscaler knows of them.
@@ -369,12 +288,4 @@ impl Service {
     fn sum(&self, of: fn(&Revision) -> Option<f64>) -> Option<f64> {
         self.revisions.iter().map(|revision| of(revision)).sum()
     }
-
-    fn outcomes(&self) -> Option<&Outcomes> {
-        self.requests.outcomes.as_ref()
-    }
-}
-
-fn is_terminating(revision: &Revision) -> bool {
-    revision.status.pods.iter().any(|pod| pod.phase == "terminating")
 }

@@ -1,17 +1,25 @@
 //! The document of `GET /status`, as `zeroscale` writes it, and as `zeroscale status` and the dashboard read it.
 //!
-//! The autoscaler and the activator declare their own parts, and this crate joins them.
+//! The autoscaler and the activator declare their own parts, and this crate joins them. [`Service::condition`] says
+//! what they add up to.
 
+mod condition;
 mod overview;
+mod problems;
 mod revision;
+mod state;
 
+pub use condition::{Condition, Service};
 pub use overview::{Overview, ServiceRoute, Share};
+pub use problems::Problem;
 pub use revision::{LastExit, Revision};
+pub use state::{Group, State};
 
 use activator::traffic::{self, Traffic};
 use autoscaler::diagnostics::admin;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 /// The status of any of the programs.
@@ -35,6 +43,12 @@ pub struct Instance {
     /// The routes and errors of `up`.
     #[serde(flatten)]
     pub overview: Overview,
+    /// The services that a mistake keeps from being served, by name, each with the mistake.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub unserved: BTreeMap<String, String>,
+    /// The last output of each service that the query names with `log=NAME`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub last_lines: BTreeMap<String, Vec<String>>,
     pub revisions: Vec<Revision>,
 }
 

@@ -30,6 +30,9 @@ pub struct Revision {
     /// What keeps one of its pods from being ready.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub obstacle: Option<String>,
+    /// Why its last start failed, or that of a service that it waits for. It stays until a start succeeds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failed_start: Option<String>,
     /// What its owner may want to change, as sentences.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub advice: Vec<String>,
@@ -78,6 +81,7 @@ impl Revision {
             memory_bytes: None,
             not_measured: None,
             obstacle: None,
+            failed_start: None,
             advice: Vec::new(),
             restarts: 0,
             last_exit: None,
@@ -118,19 +122,18 @@ impl Revision {
     }
 
     /// Its last exit, while it keeps crashing.
-    pub fn crash(&self) -> Option<&LastExit> {
+    pub(crate) fn crash(&self) -> Option<&LastExit> {
         self.last_exit.as_ref().filter(|exit| exit.is_crashing && !self.status.pods.is_empty())
     }
 
-    /// Whether its pods cannot start, or keep crashing.
-    pub fn is_failing(&self) -> bool {
-        self.status.trouble.is_some() || self.crash().is_some()
-    }
-
-    /// Whether a local pod has been ready, and fails its probe now. A pod has no address before that.
-    pub fn has_unready_pod(&self) -> bool {
-        let has_address = |pod: &PodStatus| !pod.address.ends_with(":0");
-        self.status.pods.iter().any(|pod| pod.phase == "starting" && has_address(pod))
+    /// Whether a local pod has been ready, and fails its probe now. A server has no address before that, and a worker
+    /// never has one.
+    pub(crate) fn has_unready_pod(&self) -> bool {
+        let has_been_ready = |pod: &PodStatus| match self.is_worker() {
+            true => pod.start_took_seconds.is_some() && self.obstacle.is_some(),
+            false => !pod.address.ends_with(":0"),
+        };
+        self.status.pods.iter().any(|pod| pod.phase == "starting" && has_been_ready(pod))
     }
 
     /// Set if `max-scale` has lowered the last decision.

@@ -83,7 +83,7 @@ async fn a_doze_ends_at_zero_despite_its_warm_up_and_replays() {
         failure.is_some_and(|it| it.ends_with("/bad failed: status 500")) || problems["no-cgroup"].is_string(),
         "{problems}"
     );
-    assert!(output(&instance, "why web").await.contains("--doze"));
+    assert!(output(&instance, "why web").await.contains("zeroscale.dev/doze = "));
     instance.until_zero().await.unwrap();
 
     instance.signal(rustix::process::Signal::TERM).unwrap();

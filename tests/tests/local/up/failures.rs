@@ -5,10 +5,14 @@ use crate::support::python;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 async fn metrics(instance: &Instance) -> String {
+    admin_page(instance, "/metrics").await
+}
+
+pub(super) async fn admin_page(instance: &Instance, path: &str) -> String {
     let mut sockets = std::fs::read_dir(instance.file("zeroscale")).unwrap().map(|entry| entry.unwrap().path());
     let socket = sockets.find(|path| path.extension().is_some_and(|it| it == "sock")).unwrap();
     let mut stream = tokio::net::UnixStream::connect(socket).await.unwrap();
-    stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").await.unwrap();
+    stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes()).await.unwrap();
     let mut page = String::new();
     stream.read_to_string(&mut page).await.unwrap();
     page

@@ -1,7 +1,7 @@
 //! What `status`, `why` and the log say about use, wake-ups and failures.
 
 use super::*;
-use crate::support::{python, until_logged};
+use crate::support::{free_port, python, until_logged};
 use std::time::Instant;
 
 /// The cells of a service's row.
@@ -139,4 +139,58 @@ async fn why_names_a_stream_that_keeps_a_service_awake() {
     until_why_says("because a request or stream is still open").await;
     drop(tab);
     until_why_says("because it has had requests lately").await;
+}
+
+/// Waits until `why` has this text, however its rows are wrapped.
+async fn until_why_has(instance: &Instance, service: &str, part: &str) {
+    let shown = async || Vec::from_iter(output(instance, &format!("why {service}")).await.split_whitespace()).join(" ");
+    poll(TIMEOUT, shown, |shown| shown.contains(part)).await.expect(part);
+}
+
+#[tokio::test]
+async fn why_names_the_setting_in_force_as_it_is_written() {
+    let app = TestApp::new("").unwrap();
+    let of_triggers = json!({"minReplicaCount": 2, "maxReplicaCount": 2, "triggers": [{"type": "cpu", "metricType": "AverageValue", "metadata": {"value": "1"}}], "advanced": {"horizontalPodAutoscalerConfig": {"behavior": {"scaleDown": {"stabilizationWindowSeconds": 0}}}}});
+    let apps = json!({"apps": {
+        "key": entry(&app.command, json!({"min-scale": 1})),
+        "flag": entry(&app.command, json!({"container-concurrency": 1})),
+        "idle": entry(&app.command, json!({"window": "6s", "sleep-after": "1h"})),
+        "scaled": entry(&app.command, json!({"triggers": of_triggers})),
+        "worker": {"command": "sleep 1000", "worker": true},
+    }});
+    let knative = annotated(service("knative", &app.command), json!({"autoscaling.knative.dev/minScale": "1"}));
+    let file = File::with(yaml(&[&apps, &knative]));
+    let instance = file.up("--max-scale 1").await;
+    let request = "GET /work/3600000 HTTP/1.1\r\nhost: flag.localhost\r\n\r\n";
+    let _load = [send(instance.address, request).await, send(instance.address, request).await];
+    assert!(post(instance.address, "idle", "/").await.is_good());
+
+    let path = file.path.display();
+    for (service, part) in [
+        ("key", format!("min-scale = 1 set by: {path}:2: apps.key.min-scale ")),
+        ("flag", "max-scale = 1 set by: the flag --max-scale ".to_owned()),
+        ("idle", format!("sleep-after = 1h set by: {path}:2: apps.idle.sleep-after ")),
+        ("scaled", "min-scale = 2 set by: its triggers ".to_owned()),
+        ("knative", "autoscaling.knative.dev/min-scale = 1 set by: ".to_owned()),
+        ("knative", "autoscaling.knative.dev/minScale".to_owned()),
+        ("worker", "worker keeps 1 pod, because it is a worker without triggers.".to_owned()),
+    ] {
+        until_why_has(&instance, service, &part).await;
+    }
+}
+
+#[tokio::test]
+async fn an_apps_last_lines_are_bounded_and_only_in_the_status_that_asks_the_admin_socket_for_them() {
+    let chatty = python("[print('se' + 'cret', n, 'x' * 5000, flush=True) for n in range(60)]; serve(listen())");
+    let file = File::with(json!({"apps": {"web": entry(&chatty, json!({}))}}).to_string());
+    let port = free_port();
+    let instance = file.up(&format!("--metrics-listen 127.0.0.1:{port}")).await;
+    assert!(post(instance.address, "web", "/").await.is_good());
+
+    let asked = async || super::failures::admin_page(&instance, "/status?log=web").await;
+    let page = poll(TIMEOUT, asked, |page| page.contains("secret 59 x")).await.unwrap();
+    assert!(page.matches("secret").count() <= 50 && page.len() < 80_000, "{}", page.len());
+    assert!(!output(&instance, "status --json").await.contains("secret"));
+    let open = exchange(([127, 0, 0, 1], port).into(), "GET /status?log=web HTTP/1.0\r\n\r\n").await;
+    assert!(open.contains(" 404 ") && !open.contains("secret"), "{open}");
 }

@@ -85,43 +85,86 @@ fn each_state_follows_from_the_status() {
         (json!({"ready": 0}), "waking"),
         (json!({"ready": 0, "pods": [pod("starting")]}), "not_ready"),
         (json!({"wanted": 3}), "scaling_up"),
-        (json!({"wanted": 3, "mode": "panic"}), "panic"),
-        (json!({"wanted": 0, "ready": 0, "pods": [pod("terminating")]}), "scaling_down"),
+        (json!({"wanted": 3, "mode": "panic"}), "scaling_up"),
+        (json!({"pods": [pod("ready"), pod("terminating")]}), "scaling_down"),
+        (json!({"wanted": 0, "ready": 0, "pods": [pod("terminating")]}), "stopping"),
+        (json!({"wanted": 0, "ready": 0, "pods": [], "held": 1, "asleep_for_seconds": 9}), "asleep"),
+        (json!({"wanted": 0, "ready": 0, "pods": [], "failed_start": "exited with 1"}), "failing"),
+        (json!({"ready": 0, "failed_start": "exited with 1"}), "failing"),
+        (json!({"failed_start": "exited with 1"}), "running"),
         (json!({"wanted": 3, "no_room": 2}), "blocked"),
         (json!({"ready": 0, "trouble": "exited with 1"}), "failing"),
     ] {
         let mut model = Model::new(None);
         report(&mut model, "a", instance("127.0.0.1:8080", 1, revision("web-1", changes.clone())));
-        assert_eq!(overview(&mut model, 1.0)["data"][0]["state"], state, "{changes}");
+        let row = &overview(&mut model, 1.0)["data"][0];
+        assert_eq!(row["state"], state, "{changes}");
+        assert_eq!(row["group"] == "problem", row["problems"][0]["state"] == state, "{row}");
+    }
+}
+
+/// The errors of the sources, and the states of the services.
+fn losses(model: &mut Model, now: f64) -> Value {
+    let all = overview(model, now);
+    let column =
+        |list: &str, key: &str| Value::from_iter(all[list].as_array().unwrap().iter().map(|of| of[key].clone()));
+    json!([column("sources", "error"), column("data", "state")])
+}
+
+#[test]
+fn an_instance_that_has_gone_is_lost_until_another_takes_its_place() {
+    let of = |listen: &str, service: &str, started: u32| {
+        let mut instance = instance(listen, started, revision("r", json!({"service": service})));
+        instance["started_unix_seconds"] = started.into();
+        instance
+    };
+    for (listen, next, is_replaced) in [
+        ("127.0.0.1:8080", of("127.0.0.1:8080", "web", 20), true),
+        ("127.0.0.1:8080", of("127.0.0.1:8080", "other", 20), true),
+        ("127.0.0.1:8080", of("127.0.0.1:9090", "web", 20), true),
+        ("127.0.0.1:0", of("127.0.0.1:0", "web", 20), true),
+        ("127.0.0.1:8080", of("127.0.0.1:9090", "other", 20), false),
+        ("127.0.0.1:8080", of("127.0.0.1:9090", "web", 5), false),
+    ] {
+        let mut model = Model::new(None);
+        report(&mut model, "1.sock", of(listen, "web", 10));
+        model.remove("1.sock", 11.0);
+        for now in [12.0, 80.0, 100_000.0] {
+            assert_eq!(losses(&mut model, now), json!([["not running"], ["unknown"]]));
+        }
+        report(&mut model, "2.sock", next.clone());
+        let expected = if is_replaced {
+            json!([[null], ["running"]])
+        } else {
+            json!([["not running", null], ["unknown", "running"]])
+        };
+        assert_eq!(losses(&mut model, 100_001.0), expected, "{next}");
     }
 }
 
 #[test]
-fn a_source_that_has_gone_is_shown_until_it_is_replaced_or_a_minute_has_passed() {
-    let instance = instance("127.0.0.1:8080", 1, revision("web-1", json!({})));
+fn an_autoscaler_that_has_gone_is_lost_until_another_responds() {
     let mut model = Model::new(None);
-    report(&mut model, "1.sock", instance.clone());
-    model.remove("1.sock", 1.0);
-    let lost = overview(&mut model, 2.0);
-    assert_eq!(figures(&lost, &["state", "ready", "rate"]), json!(["unknown", null, null]));
-    assert_eq!(
-        lost["sources"],
-        json!([{"name": "127.0.0.1:8080", "kind": "instance", "error": "not running", "has_problem": false, "notices": []}])
-    );
+    report(&mut model, "a", json!({"revisions": [revision("web-1", json!({}))]}));
+    report(&mut model, "b", activator(0));
+    ["a", "b"].into_iter().for_each(|source| model.remove(source, 1.0));
+    assert_eq!(losses(&mut model, 1000.0), json!([["not running"], ["unknown"]]));
+    report(&mut model, "c", json!({"revisions": []}));
+    assert_eq!(losses(&mut model, 1001.0), json!([[null], []]));
+    model.update(1100.0);
+    assert!(model.histories.is_empty());
+}
 
-    report(&mut model, "2.sock", instance);
-    let replaced = overview(&mut model, 3.0);
-    assert_eq!(
-        replaced["sources"],
-        json!([{"name": "127.0.0.1:8080", "kind": "instance", "error": null, "has_problem": false, "notices": []}])
-    );
-    assert_eq!(replaced["data"][0]["state"], "running");
-
-    model.remove("2.sock", 4.0);
-    for now in [64.0, 65.0, 130.0] {
-        assert_eq!(overview(&mut model, now)["sources"], json!([]));
+#[test]
+fn lost_instances_are_bounded() {
+    let mut model = Model::new(None);
+    for port in 1..100 {
+        let source = port.to_string();
+        report(&mut model, &source, instance(&format!("127.0.0.1:{port}"), port, revision("web-1", json!({}))));
+        model.remove(&source, port.into());
+        model.update(port.into());
     }
-    assert!(model.services.is_empty() && model.histories.is_empty());
+    assert!(model.sources.len() == GONE_MAX && model.sources.contains_key("99"));
 }
 
 #[test]

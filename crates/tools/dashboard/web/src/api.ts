@@ -115,6 +115,8 @@ pods: number,
  */
 signals: Array<[number | null, number | null]>, };
 
+export type Group = "problem" | "awake" | "asleep";
+
 export type History = {
 /**
  * Unix seconds, oldest first. `None` is a gap, and a constant stretch has only its two ends.
@@ -190,7 +192,7 @@ needed_by: string | null,
 needed_by_state: string | null, };
 
 /**
- * The percentiles of a revision's times since the activator started.
+ * The percentiles of a revision's times.
  */
 export type Percentiles = {
 /**
@@ -215,6 +217,24 @@ for_seconds: number,
  * How long the app took to become ready, in seconds.
  */
 start_took_seconds: number | null, };
+
+export type Problem = {
+/**
+ * The state in which it puts the service. `None` for one that is only worth knowing.
+ */
+state: State | null,
+/**
+ * A clause, such as `it keeps crashing`.
+ */
+title: string,
+/**
+ * It may quote the app or the user's file.
+ */
+cause: string | null,
+/**
+ * Both in one line, for a place that shows the state too.
+ */
+line: string, };
 
 /**
  * What became of the requests of the last one or two minutes.
@@ -313,39 +333,23 @@ decisions: Array<DecisionStatus>, };
 /**
  * A row of the overview. A figure that no source supplies is `None`.
  */
-export type Row = { id: string, name: string, place: string, url: string | null, is_worker: boolean, state: State, wanted: number | null, ready: number | null, path: string | null, in_flight: number | null,
+export type Row = { id: string, name: string, place: string, url: string | null, is_worker: boolean, wanted: number | null, ready: number | null, path: string | null, in_flight: number | null,
 /**
  * `in_flight` is the autoscaler's recent average, not an activator's count.
  */
-in_flight_is_average: boolean, held: number | null, rate: number | null, decision: DecisionStatus | null,
+in_flight_is_average: boolean, held: number | null, rate: number | null, decision: DecisionStatus | null, state: State, label: string, group: Group,
 /**
- * The first sentence of `why`, without its subject.
+ * The state and its reason, without the subject and the full stop, such as `is starting`.
  */
-state_in_words: string | null, trouble: string | null,
+sentence: string,
 /**
- * Its last exit, while it keeps crashing.
+ * The worst comes first.
  */
-crash: string | null,
+problems: Array<Problem>,
 /**
- * What keeps one of its pods from being ready.
+ * What one of its pods waits for, unless that is among the problems.
  */
-obstacle: string | null,
-/**
- * The name and the error of each trigger that fails.
- */
-failing_triggers: Array<[string, string]>,
-/**
- * The memory of a dozing pod, and any problems.
- */
-doze: string | null,
-/**
- * The dependencies that its first pod waits for.
- */
-waiting_for: Array<string>,
-/**
- * The service that keeps it from zero.
- */
-needed_by: string | null, failed_edit: string | null, warnings: Array<string>, last_used_seconds: number | null, sleeps_in_seconds: number | null,
+obstacle: string | null, last_used_seconds: number | null, sleeps_in_seconds: number | null,
 /**
  * What keeps it from zero whatever its load: `min-scale`, `needs` or `trigger`.
  */
@@ -359,35 +363,7 @@ export type ServiceView = { history: History,
 /**
  * The revision whose metric, windows and target label the load chart.
  */
-lead: string, hosts: Array<string>, restarts: number | null, last_exit: LastExit | null,
-/**
- * Its dependencies.
- */
-needs: Array<string>, revisions: Array<RevisionReport>, rejections: { [key in string]: number } | null, cold_start_count: number | null, cold_starts: Array<ColdStartTimes>, woken: WakeReport | null, last_request: LastRequest | null, recent: Recent | null, request_latency: Percentiles | null, cold_start_latency: Percentiles | null,
-/**
- * The percentiles are the highest of several activators or revisions.
- */
-latency_is_bound: boolean, id: string, name: string, place: string, url: string | null, is_worker: boolean, state: State, wanted: number | null, ready: number | null, path: string | null, in_flight: number | null,
-/**
- * `in_flight` is the autoscaler's recent average, not an activator's count.
- */
-in_flight_is_average: boolean, held: number | null, rate: number | null, decision: DecisionStatus | null,
-/**
- * The first sentence of `why`, without its subject.
- */
-state_in_words: string | null, trouble: string | null,
-/**
- * Its last exit, while it keeps crashing.
- */
-crash: string | null,
-/**
- * What keeps one of its pods from being ready.
- */
-obstacle: string | null,
-/**
- * The name and the error of each trigger that fails.
- */
-failing_triggers: Array<[string, string]>,
+lead: string | null,
 /**
  * The memory of a dozing pod, and any problems.
  */
@@ -399,7 +375,31 @@ waiting_for: Array<string>,
 /**
  * The service that keeps it from zero.
  */
-needed_by: string | null, failed_edit: string | null, warnings: Array<string>, last_used_seconds: number | null, sleeps_in_seconds: number | null,
+needed_by: string | null, last_lines: Array<string> | null, hosts: Array<string>, restarts: number | null, last_exit: LastExit | null,
+/**
+ * Its dependencies.
+ */
+needs: Array<string>, revisions: Array<RevisionReport>, rejections: { [key in string]: number } | null, cold_start_count: number | null, cold_starts: Array<ColdStartTimes>, woken: WakeReport | null, last_request: LastRequest | null, recent: Recent | null, request_latency: Percentiles | null, cold_start_latency: Percentiles | null,
+/**
+ * The percentiles are the highest of several activators or revisions.
+ */
+latency_is_bound: boolean, id: string, name: string, place: string, url: string | null, is_worker: boolean, wanted: number | null, ready: number | null, path: string | null, in_flight: number | null,
+/**
+ * `in_flight` is the autoscaler's recent average, not an activator's count.
+ */
+in_flight_is_average: boolean, held: number | null, rate: number | null, decision: DecisionStatus | null, state: State, label: string, group: Group,
+/**
+ * The state and its reason, without the subject and the full stop, such as `is starting`.
+ */
+sentence: string,
+/**
+ * The worst comes first.
+ */
+problems: Array<Problem>,
+/**
+ * What one of its pods waits for, unless that is among the problems.
+ */
+obstacle: string | null, last_used_seconds: number | null, sleeps_in_seconds: number | null,
 /**
  * What keeps it from zero whatever its load: `min-scale`, `needs` or `trigger`.
  */
@@ -508,7 +508,7 @@ kind: "instance" | "autoscaler" | "activator" | null, error: string | null, noti
  */
 has_problem: boolean, };
 
-export type State = "unknown" | "failing" | "trigger_failing" | "edit_failed" | "degraded" | "blocked" | "waking" | "not_ready" | "panic" | "scaling_up" | "scaling_down" | "running" | "dozing" | "asleep";
+export type State = "unknown" | "invalid" | "failing" | "trigger_failing" | "edit_failed" | "blocked" | "not_ready" | "degraded" | "waking" | "scaling_up" | "scaling_down" | "stopping" | "running" | "dozing" | "asleep";
 
 /**
  * A response of `/api/updates`.

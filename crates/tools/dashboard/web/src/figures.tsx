@@ -1,29 +1,33 @@
 // The small parts that the overview and the service view share.
 
-import type { Row, State } from "./api";
-import { ago, number, size, span } from "./format";
+import type { Problem, Row, State } from "./api";
+import { ago, capitalized, number, size, span } from "./format";
 
-export type Group = "problem" | "awake" | "asleep";
-
-export const STATES: Record<State, { label: string; group: Group; tone: string }> = {
-  failing: { label: "Failing", group: "problem", tone: "bad" },
-  trigger_failing: { label: "Trigger failing", group: "problem", tone: "bad" },
-  degraded: { label: "Degraded", group: "problem", tone: "bad" },
-  edit_failed: { label: "Edit failed", group: "problem", tone: "warn" },
-  blocked: { label: "No room", group: "problem", tone: "warn" },
-  unknown: { label: "Unknown", group: "problem", tone: "warn" },
-  panic: { label: "Panic mode", group: "awake", tone: "panic" },
-  waking: { label: "Waking", group: "awake", tone: "busy" },
-  not_ready: { label: "Not ready", group: "awake", tone: "warn" },
-  scaling_up: { label: "Scaling up", group: "awake", tone: "busy" },
-  scaling_down: { label: "Scaling down", group: "awake", tone: "busy" },
-  running: { label: "Running", group: "awake", tone: "good" },
-  dozing: { label: "Dozing", group: "asleep", tone: "busy" },
-  asleep: { label: "Asleep", group: "asleep", tone: "idle" },
+/** The colour of each state. */
+export const TONES: Record<State, string> = {
+  unknown: "warn",
+  invalid: "bad",
+  failing: "bad",
+  trigger_failing: "bad",
+  edit_failed: "warn",
+  blocked: "warn",
+  not_ready: "warn",
+  degraded: "bad",
+  waking: "busy",
+  scaling_up: "busy",
+  scaling_down: "busy",
+  stopping: "busy",
+  running: "good",
+  dozing: "busy",
+  asleep: "idle",
 };
 
-export function Badge({ state }: { state: State }) {
-  return <span class={`badge ${STATES[state].tone}`}>{STATES[state].label}</span>;
+export function toneOf({ state }: Problem): string {
+  return state === null ? "warn" : TONES[state];
+}
+
+export function Badge({ row: { state, label } }: { row: Row }) {
+  return <span class={`badge ${TONES[state]}`}>{capitalized(label)}</span>;
 }
 
 export function Unavailable() {
@@ -54,10 +58,15 @@ export function Pods({ ready, wanted }: { ready: number | null; wanted: number |
   );
 }
 
+export function placeOf({ url, place, is_worker }: Row): string {
+  return url?.replace(/^http:\/\//, "") ?? (is_worker && /:\d+$/.test(place) ? "worker" : place);
+}
+
 /** A link to the service itself, or else where it runs. */
-export function Place({ row: { url, place, is_worker } }: { row: Row }) {
-  if (url === null) return <>{is_worker && /:\d+$/.test(place) ? "worker" : place}</>;
-  const address = url.replace(/^http:\/\//, "");
+export function Place({ row }: { row: Row }) {
+  const { url } = row;
+  const address = placeOf(row);
+  if (url === null) return <>{address}</>;
   const dot = Math.max(0, address.indexOf("."));
   return (
     <a

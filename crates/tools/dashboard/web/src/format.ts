@@ -7,6 +7,10 @@ export function number(value: number): string {
   return (value >= 100 ? WHOLE : value >= 1 ? TENTHS : SMALL).format(value);
 }
 
+export function capitalized(text: string): string {
+  return text.charAt(0).toUpperCase() + text.slice(1);
+}
+
 export function count(value: number, noun: string): string {
   return `${number(value)} ${noun}${value === 1 ? "" : "s"}`;
 }

@@ -2,6 +2,7 @@
 
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef } from "preact/hooks";
+import { useScrollPosition } from "./address";
 import type { SourceState } from "./api";
 import { url } from "./url";
 import { clock, count } from "./format";
@@ -17,28 +18,31 @@ interface Props {
   live: Live<unknown>;
   /** The service that is shown, if any. */
   name?: string;
+  /** The link back to the list, from a service. */
+  list?: string;
   children: ComponentChildren;
 }
 
-export function Frame({ live: { update, problem }, name, children }: Props) {
+export function Frame({ live: { update, problem }, name, list, children }: Props) {
   const main = useRef<HTMLElement>(null);
   useEffect(() => {
     document.title = name ? `${name} · Zeroscale` : "Zeroscale";
   }, [name]);
   // The link that led here is gone, so the keyboard's position would be lost.
   useEffect(() => main.current?.focus({ preventScroll: true }), []);
+  useScrollPosition(update !== undefined);
   const sources = update?.sources ?? [];
   const [tone, connection] = condition({ update, problem });
   return (
     <>
       <header class="top">
         <nav aria-label="Breadcrumb">
-          <a class="brand" href="#">
+          <a class="brand" href="#" aria-label="Zeroscale">
             <img src={url("icon.svg")} alt="" width="22" height="22" />
-            Zeroscale
+            <span>Zeroscale</span>
           </a>
-          {name && (
-            <a class="crumb" href="#">
+          {list && (
+            <a class="crumb" href={list}>
               <span aria-hidden="true">← </span>All services
             </a>
           )}
@@ -55,8 +59,8 @@ export function Frame({ live: { update, problem }, name, children }: Props) {
               <strong>{problem}</strong> {update && `The figures below are from ${clock(update.now)}.`}
             </p>
           )}
-          {sources.map((source) => (
-            <Notices key={source.name} source={source} />
+          {sources.map((source, index) => (
+            <Notices key={index} source={source} />
           ))}
         </div>
         <div class={problem ? "view stale" : "view"}>{children}</div>
@@ -86,6 +90,7 @@ function Notices({ source: { name, kind, error, notices } }: { source: SourceSta
 function condition({ update, problem }: Live<unknown>): [tone: string, label: string] {
   if (problem) return ["bad", "Disconnected"];
   if (!update) return ["idle", "Connecting"];
+  if (update.sources.length === 0) return ["idle", "No instance"];
   return update.sources.some(({ error }) => error !== null) ? ["warn", "Source lost"] : ["good", "Live"];
 }
 

@@ -1,7 +1,8 @@
 // One row per service, filtered, sorted and in pages.
 
 import { useEffect, useRef } from "preact/hooks";
-import type { Row } from "./api";
+import { link, type Address } from "./address";
+import type { Group, Row } from "./api";
 import {
   Badge,
   Figure,
@@ -9,12 +10,11 @@ import {
   LastUsed,
   Memory,
   Place,
+  placeOf,
   Pods,
   ShareAsleep,
   SleepsIn,
-  STATES,
-  Unavailable,
-  type Group,
+  toneOf,
 } from "./figures";
 import { ago, count, number, outcome } from "./format";
 import { Frame } from "./frame";
@@ -35,11 +35,17 @@ interface Column {
   key: (row: Row) => number | string;
 }
 
+/** It sorts by group, so that a row keeps its place while its service scales. */
+const STATE: Column = {
+  label: "State",
+  class: "state",
+  key: (row) => GROUPS.findIndex(([group]) => group === row.group),
+};
+
 const COLUMNS: Column[] = [
   { label: "Service", class: "name", key: (row) => row.name },
-  // By group, so that a row keeps its place while its service scales.
-  { label: "State", class: "state", key: (row) => GROUPS.findIndex(([group]) => group === STATES[row.state].group) },
-  { label: "Pods", class: "numeric narrow", key: (row) => row.ready ?? -1 },
+  STATE,
+  { label: "Pods", class: "numeric", key: (row) => row.ready ?? -1 },
   { label: "Last used", class: "numeric", key: (row) => -(row.last_used_seconds ?? Number.MAX_VALUE) },
   {
     label: "Sleeps in",
@@ -48,25 +54,45 @@ const COLUMNS: Column[] = [
   },
   { label: "Memory", class: "numeric", key: (row) => row.memory_bytes ?? -1 },
   { label: "Time asleep", class: "numeric", key: (row) => row.share_asleep ?? -1 },
-  { label: "In flight", class: "numeric narrow", key: (row) => row.in_flight ?? -1 },
-  { label: "Held", class: "numeric narrow", key: (row) => row.held ?? -1 },
-  { label: "Req/s", class: "numeric narrow", key: (row) => row.rate ?? -1 },
+  { label: "In flight", class: "numeric", key: (row) => row.in_flight ?? -1 },
+  { label: "Held", class: "numeric", key: (row) => row.held ?? -1 },
+  { label: "Req/s", class: "numeric", key: (row) => row.rate ?? -1 },
   { label: "Last decision", class: "decision", key: (row) => row.decision?.since_seconds ?? Number.MAX_VALUE },
 ];
 
 interface Selection {
   text: string;
   group: Group | null;
-  column: number;
+  column: Column;
   descending: boolean;
+  /** From 0. */
   page: number;
 }
 
-export const ALL_SERVICES: Selection = { text: "", group: null, column: 1, descending: false, page: 0 };
+/** A column's name in the address. */
+function nameOf({ label }: Column): string {
+  return label.toLowerCase().replace(/\W/g, "-");
+}
+
+function selectionOf({ filter, group, sort, order, page }: Address): Selection {
+  return {
+    text: filter,
+    group: GROUPS.find(([known]) => known === group)?.[0] ?? null,
+    column: COLUMNS.find((column) => nameOf(column) === sort) ?? STATE,
+    descending: order === "descending",
+    page: Math.max(0, parseInt(page) - 1 || 0),
+  };
+}
 
 interface Props {
-  selection: Selection;
-  select: (selection: Selection) => void;
+  address: Address;
+  select: (address: Address) => void;
+}
+
+interface ListProps extends Props {
+  rows: Row[];
+  /** The rejected edits that belong to no row. */
+  otherProblems: number;
 }
 
 export function Overview(props: Props) {
@@ -88,20 +114,19 @@ export function Overview(props: Props) {
           </span>
         )}
       </div>
-      {rows?.length === 0 && (
+      {rows?.length === 0 && !live.update?.sources.some(({ error }) => error !== null) && (
         <p class="card empty">
           No services yet. Those of <code>zeroscale up</code> and <code>zeroscale run</code> appear here as they start.
           For a cluster, use <code>zeroscale ui --kube</code>.
         </p>
       )}
       {rows?.[0] && <Filters rows={rows} otherProblems={otherProblems} {...props} />}
-      {rows?.[0] && <Table rows={rows} {...props} />}
+      {rows?.[0] && <Table rows={rows} otherProblems={otherProblems} {...props} />}
     </Frame>
   );
 }
 
-/** `otherProblems` counts the rejected edits that belong to no row. */
-function Filters({ rows, otherProblems, selection, select }: Props & { rows: Row[]; otherProblems: number }) {
+function Filters({ rows, otherProblems, address, select }: ListProps) {
   const countOf = (group: Group | null) =>
     rows.filter((row) => isIn(group, row)).length + (group === "problem" ? otherProblems : 0);
   const input = useRef<HTMLInputElement>(null);
@@ -123,15 +148,15 @@ function Filters({ rows, otherProblems, selection, select }: Props & { rows: Row
         aria-keyshortcuts="/"
         placeholder="Filter services (press /)"
         spellcheck={false}
-        value={selection.text}
-        onInput={(event) => select({ ...selection, text: event.currentTarget.value, page: 0 })}
+        value={address.filter}
+        onInput={(event) => select({ ...address, filter: event.currentTarget.value, page: "1" })}
       />
       <div class="segments" role="group" aria-label="State">
         {[[null, "All"] as const, ...GROUPS].map(([group, label]) => (
           <button
             key={label}
-            aria-pressed={selection.group === group}
-            onClick={() => select({ ...selection, group, page: 0 })}
+            aria-pressed={selectionOf(address).group === group}
+            onClick={() => select({ ...address, group: group ?? "", page: "1" })}
           >
             {label} <span class="muted">{number(countOf(group))}</span>
           </button>
@@ -141,19 +166,23 @@ function Filters({ rows, otherProblems, selection, select }: Props & { rows: Row
   );
 }
 
-function Table({ rows, selection, select }: Props & { rows: Row[] }) {
+function Table({ rows, otherProblems, address, select }: ListProps) {
+  const selection = selectionOf(address);
   const matches = matching(rows, selection);
   const pages = Math.ceil(matches.length / PAGE_ROWS);
   const page = Math.min(selection.page, pages - 1);
   const shown = matches.slice(page * PAGE_ROWS, (page + 1) * PAGE_ROWS);
   const severalPlaces = rows.some((row) => row.place !== rows[0]?.place);
-  const sortBy = (column: number) => {
-    const descending = column === selection.column ? !selection.descending : isNumeric(column);
-    select({ ...selection, column, descending, page: 0 });
+  const sortBy = (column: Column) => {
+    const descending = column === selection.column ? !selection.descending : column.class === "numeric";
+    select({ ...address, sort: nameOf(column), order: descending ? "descending" : "ascending", page: "1" });
   };
-  const turnTo = (page: number) => select({ ...selection, page: Math.max(0, Math.min(page, pages - 1)) });
+  const turnTo = (page: number) => select({ ...address, page: String(Math.max(0, Math.min(page, pages - 1)) + 1) });
   const order = selection.descending ? "descending" : "ascending";
-  if (pages === 0) return <p class="card empty">No service matches.</p>;
+  if (pages === 0) {
+    const isAbove = selection.group === "problem" && otherProblems > 0;
+    return <p class="card empty">No service matches.{isAbove && " The problem above belongs to no single service."}</p>;
+  }
   return (
     <>
       <div class="card flush">
@@ -165,16 +194,21 @@ function Table({ rows, selection, select }: Props & { rows: Row[] }) {
                   key={index}
                   scope="col"
                   class={column.class}
-                  aria-sort={index === selection.column ? order : undefined}
+                  aria-sort={column === selection.column ? order : undefined}
                 >
-                  <button onClick={() => sortBy(index)}>{column.label}</button>
+                  <button onClick={() => sortBy(column)}>{column.label}</button>
                 </th>
               ))}
             </tr>
           </thead>
           <tbody>
             {shown.map((row) => (
-              <ServiceRow key={row.id} row={row} showPlace={severalPlaces} />
+              <ServiceRow
+                key={row.id}
+                row={row}
+                href={link({ ...address, service: row.id })}
+                showPlace={severalPlaces}
+              />
             ))}
           </tbody>
         </table>
@@ -198,11 +232,7 @@ function Table({ rows, selection, select }: Props & { rows: Row[] }) {
   );
 }
 
-function isNumeric(column: number): boolean {
-  return COLUMNS[column]?.class.startsWith("numeric") ?? false;
-}
-
-function ServiceRow({ row, showPlace }: { row: Row; showPlace: boolean }) {
+function ServiceRow({ row, href, showPlace }: { row: Row; href: string; showPlace: boolean }) {
   const figures = [
     <Pods ready={row.ready} wanted={row.wanted} />,
     <LastUsed row={row} />,
@@ -213,11 +243,10 @@ function ServiceRow({ row, showPlace }: { row: Row; showPlace: boolean }) {
     <Figure value={row.held} />,
     <Figure value={row.rate} />,
   ].slice(0, row.is_worker ? 5 : undefined);
-  const problem = problemOf(row);
   return (
     <tr>
       <th scope="row" class="name" title={row.id}>
-        <a href={`#${new URLSearchParams({ service: row.id }).toString()}`}>{row.name}</a>
+        <a href={href}>{row.name}</a>
         {(showPlace || row.url !== null || row.is_worker) && (
           <small class="muted">
             <Place row={row} />
@@ -225,63 +254,52 @@ function ServiceRow({ row, showPlace }: { row: Row; showPlace: boolean }) {
         )}
       </th>
       <td class="state">
-        <Badge state={row.state} />
+        <Badge row={row} />
       </td>
       {COLUMNS.slice(2, -1).map((column, index) => (
         <td key={column.label} class={column.class} data-label={column.label}>
           {figures[index]}
         </td>
       ))}
-      <td class="decision" title={row.trouble ?? row.crash ?? problem ?? remarkOf(row)}>
-        {problem === null ? <LastDecision row={row} /> : <p class="error">{problem}</p>}
-      </td>
+      {row.problems.length > 0 ? <Problems row={row} /> : <LastDecision row={row} />}
     </tr>
   );
 }
 
-/** A row has two lines, so the app's own words come before its command. */
-function problemOf({ trouble, crash, failing_triggers, failed_edit, warnings }: Row): string | null {
-  const failure = trouble ?? crash;
-  if (failure !== null)
-    return failure
-      .split(/; its last line on std(?:err|out): /)
-      .reverse()
-      .join(" — ");
-  return [...failing_triggers.map(([name, error]) => `${name}: ${error}`), ...warnings].join("; ") || failed_edit;
-}
-
-function remarkOf(row: Row): string | undefined {
-  const { state, is_worker, obstacle, waiting_for, needed_by, doze, state_in_words } = row;
-  if (obstacle !== null) return obstacle;
-  if (state === "asleep" && !is_worker) return "The next request wakes it";
-  if (waiting_for.length > 0) return `waiting for ${waiting_for.join(", ")}`;
-  if (doze === null && needed_by !== null) return `needed by ${needed_by}`;
-  return doze ?? (state_in_words === null ? undefined : `It ${state_in_words}`);
-}
-
-function LastDecision({ row }: { row: Row }) {
-  const { decision, state } = row;
-  if (decision === null) return state === "unknown" ? <Unavailable /> : <span class="muted">None yet</span>;
+function Problems({ row }: { row: Row }) {
   return (
-    <>
-      <p>
-        {outcome(decision.wanted)} <span class="muted">· {ago(decision.since_seconds)}</span>
-      </p>
-      <p class="muted">{remarkOf(row)}</p>
-    </>
+    <td class="decision problems">
+      {row.problems.map((problem, index) => (
+        <p key={index} class={toneOf(problem)}>
+          {problem.line}
+        </p>
+      ))}
+    </td>
+  );
+}
+
+function LastDecision({ row: { decision, obstacle, sentence } }: { row: Row }) {
+  return (
+    <td class="decision">
+      {decision && (
+        <p>
+          {outcome(decision.wanted)} <span class="muted">· {ago(decision.since_seconds)}</span>
+        </p>
+      )}
+      <p class="muted">{obstacle ?? `It ${sentence}`}</p>
+    </td>
   );
 }
 
 function isIn(group: Group | null, row: Row): boolean {
-  return group === null || STATES[row.state].group === group;
+  return group === null || row.group === group;
 }
 
 const COLLATOR = new Intl.Collator("en", { numeric: true });
 
-function matching(rows: Row[], { text, group, column, descending }: Selection): Row[] {
+function matching(rows: Row[], { text, group, column: { key }, descending }: Selection): Row[] {
   const words = text.toLowerCase().split(/\s+/);
-  const searched = (row: Row) => `${row.place}/${row.name} ${STATES[row.state].label}`.toLowerCase();
-  const key = COLUMNS[column]?.key ?? (() => 0);
+  const searched = (row: Row) => `${row.id} ${row.url ?? placeOf(row)} ${row.label}`.toLowerCase();
   const compare = (a: number | string, b: number | string) =>
     typeof a === "number" && typeof b === "number" ? a - b : COLLATOR.compare(String(a), String(b));
   return rows

@@ -1,4 +1,4 @@
-// The service view's lists: cold starts, rejections, revisions and decisions.
+// The service view's lists: output, latency, cold starts, rejections, revisions and decisions.
 
 import type { ComponentChildren } from "preact";
 import type { ColdStartTimes, Percentiles, RevisionReport, ServiceView } from "./api";
@@ -33,15 +33,32 @@ export function Card({
   );
 }
 
+export function LastLines({ service: { name, last_lines, state } }: { service: ServiceView }) {
+  if (last_lines === null || state === "invalid") return null;
+  return (
+    <Card title="Last lines" note={`For more, run zeroscale logs ${name}`}>
+      {last_lines.length === 0 ? (
+        <p class="muted">The app has written nothing.</p>
+      ) : (
+        <div class="output" tabIndex={0} role="group" aria-label="The app's output">
+          <pre>{last_lines.join("\n")}</pre>
+        </div>
+      )}
+    </Card>
+  );
+}
+
 export function Latency({ service }: { service: ServiceView }) {
   const rows: [string, Percentiles | null][] = [
-    ["Requests, to the first byte", service.request_latency],
-    ["Cold starts, to a ready pod", service.cold_start_latency],
+    ["Requests of the last minutes, to the first byte", service.request_latency],
+    ["All cold starts, to a ready pod", service.cold_start_latency],
   ];
-  if (service.request_latency === null) {
+  if (rows.every(([, times]) => times === null)) {
     return (
       <Card title="Latency">
-        <p class="muted">{service.cold_start_count === null ? NO_ACTIVATOR : "No request yet."}</p>
+        <p class="muted">
+          {service.cold_start_count === null ? NO_ACTIVATOR : "No response from the app in the last minutes."}
+        </p>
       </Card>
     );
   }

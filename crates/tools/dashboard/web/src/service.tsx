@@ -20,7 +20,8 @@ import { ago, count, number, span } from "./format";
 import { Frame } from "./frame";
 import { SignalCharts } from "./signals";
 import { useLive } from "./live";
-import { Card, ColdStarts, Decisions, Latency, Rejections, Revisions } from "./panels";
+import { Notices } from "./notices";
+import { Card, ColdStarts, Decisions, LastLines, Latency, Rejections, Revisions } from "./panels";
 
 const LOAD_LINES: Line[] = [
   { key: "stable", style: "area" },
@@ -34,35 +35,23 @@ const POD_LINES: Line[] = [
 ];
 const METRICS: Record<string, string> = { concurrency: "Concurrent requests", rps: "Requests per second" };
 
-export function ServiceView({ id }: { id: string }) {
+export function ServiceView({ id, list }: { id: string; list: string }) {
   const live = useLive<ServiceView | null>(id);
   const service = live.update?.data;
   const name = service?.name ?? id.slice(id.lastIndexOf("/") + 1);
   return (
-    <Frame live={live} name={name}>
+    <Frame live={live} name={name} list={list}>
       <div class="title">
         <h1>{name}</h1>
-        {service && <Badge state={service.state} />}
+        {service && <Badge row={service} />}
         <span class="muted">{service && <Place row={service} />}</span>
       </div>
       {service === null && <p class="card empty">No source lists this service.</p>}
+      {service && <Notices service={service} />}
+      {service?.group === "problem" && <LastLines service={service} />}
       {service && <Details service={service} />}
+      {service && service.group !== "problem" && <LastLines service={service} />}
     </Frame>
-  );
-}
-
-/** A service that cannot start has its error in a notice of its own. */
-function LastExit({ service: { last_exit, restarts, crash, trouble } }: { service: ServiceView }) {
-  if (last_exit === null || trouble !== null) return null;
-  const times = restarts ? `${count(restarts, "restart")} so far. ` : "";
-  return (
-    <p class={`notice ${crash === null ? "warn" : "bad"}`}>
-      <strong>
-        {crash !== null && "It keeps crashing. "}
-        {times}Last exit {ago(last_exit.since_seconds)}.
-      </strong>
-      <samp>{last_exit.text}</samp>
-    </p>
   );
 }
 
@@ -98,47 +87,6 @@ function Details({ service }: { service: ServiceView }) {
   const { samples } = service.history;
   return (
     <>
-      {service.trouble !== null && (
-        <p class="notice bad">
-          <strong>No pod can serve it.</strong>
-          <samp>{service.trouble}</samp>
-        </p>
-      )}
-      <LastExit service={service} />
-      {service.obstacle !== null && (
-        <p class="notice busy">
-          <strong>A pod is not ready.</strong>
-          <samp>{service.obstacle}</samp>
-        </p>
-      )}
-      {service.failed_edit !== null && (
-        <p class="notice warn">
-          <strong>Its last edit has failed, and the earlier revision serves it.</strong>
-        </p>
-      )}
-      {service.failing_triggers.map(([name, error]) => (
-        <p key={name} class="notice bad">
-          <strong>The trigger {name} fails.</strong>
-          <samp>{error}</samp>
-        </p>
-      ))}
-      {service.warnings.map((warning) => (
-        <p key={warning} class={`notice ${service.state === "degraded" ? "bad" : "warn"}`}>
-          <strong>{warning.replace(/^its/, "Its")}.</strong>
-        </p>
-      ))}
-      {service.waiting_for.length > 0 && (
-        <p class="notice busy">
-          <strong>Its first pod waits for what it needs.</strong>
-          <samp>{service.waiting_for.join(", ")}</samp>
-        </p>
-      )}
-      {service.doze !== null && (
-        <p class="notice busy">
-          <strong>Its last pod is dozing.</strong>
-          <samp>{service.doze}</samp>
-        </p>
-      )}
       <Relations service={service} />
       <dl class={`card flush tiles${service.is_worker ? " two" : ""}`}>
         <Tile label="Pods">

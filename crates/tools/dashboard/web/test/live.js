@@ -163,7 +163,8 @@ async function badEditShows({ page, file, send }) {
   await problems(2);
   appendFileSync(file, "\n---\n{unclosed");
   await page.getByRole("alert").getByText("services.yaml").waitFor();
-  await problems(3);
+  // The refused file has all services.
+  await problems(SERVICES.length);
 }
 
 async function lossesShow({ page, problems, up, ui }) {

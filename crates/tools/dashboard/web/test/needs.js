@@ -14,8 +14,8 @@ await withDashboard([JSON.stringify(web), api], async ({ page, ui, file, send })
   await eventually(async () => {
     const [dependant, dependency] = [await row(page, "web"), await row(page, "api")];
     assert.deepEqual([dependant.state, dependency.state], ["Waking", "Waking"]);
-    assert.match(dependant.decision, /waiting for api/);
-    assert.match(dependency.decision, /needed by web/);
+    assert.match(dependant.decision, /waits for api/);
+    assert.match(dependency.decision, /because web needs it/);
   });
   await inspect(page, "needs-overview", ["light"]);
 

@@ -32,7 +32,7 @@ await withDashboard([JSON.stringify({ apps })], async ({ page, problems, ui, sen
     assert.match((await row(page, "model")).decision, WAITS);
     assert.match((await row(page, "wiki-0")).decision, /It has 1 pod, because it has had requests lately$/);
   });
-  for (const width of [375, 800, 1181, 1280, 1920]) {
+  for (const width of [360, 800, 1181, 1280, 1920]) {
     await page.setViewportSize({ width, height: 860 });
     assert.deepEqual(await clipped(page), [], `at ${width} pixels`);
   }

@@ -2,7 +2,7 @@
 
 import axe from "axe-core";
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
+import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import http from "node:http";
@@ -10,6 +10,7 @@ import { tmpdir } from "node:os";
 import { createInterface } from "node:readline";
 import { text } from "node:stream/consumers";
 import { setTimeout } from "node:timers/promises";
+import { promisify } from "node:util";
 import { launch } from "../browser.js";
 
 export const [zeroscale, testapp] = process.argv.slice(2);
@@ -34,32 +35,26 @@ export function service(name, command, scaling = {}, spec = {}) {
   });
 }
 
-/** Runs `test` with everything started, and ends it all afterwards. */
-export async function withDashboard(services, test) {
+/** Runs `test` with everything started, and ends it all afterwards. `flags` are for `up`. */
+export async function withDashboard(services, test, flags = []) {
   const folder = mkdtempSync(`${tmpdir()}/dashboard-`);
   const file = `${folder}/services.yaml`;
   const children = [];
+  const env = { ...process.env, XDG_RUNTIME_DIR: folder, ZEROSCALE_STATE_DIR: `${folder}/state` };
+  const command = async (...words) => (await promisify(execFile)(zeroscale, words, { env })).stdout;
   async function start(...words) {
-    const env = { ...process.env, XDG_RUNTIME_DIR: folder, ZEROSCALE_STATE_DIR: `${folder}/state` };
     const child = spawn(zeroscale, words, { env, stdio: ["ignore", "pipe", "inherit"] });
     const exited = once(child, "exit");
     children.push({ child, exited });
     const [line] = await Promise.race([once(createInterface(child.stdout), "line"), exited]);
-    return { child, url: new URL(String(line).replace(/.* /, "")) };
+    return { child, exited, url: new URL(String(line).replace(/.* /, "")) };
   }
+  const startUp = (listen) =>
+    start("up", "--listen", listen, "--log-level", "error", "--shutdown-timeout", "100ms", ...flags, file);
   const browser = await launch();
   try {
     writeFileSync(file, services.join("\n---\n"));
-    const up = await start(
-      "up",
-      "--listen",
-      "127.0.0.1:0",
-      "--log-level",
-      "error",
-      "--shutdown-timeout",
-      "100ms",
-      file,
-    );
+    const up = await startUp("127.0.0.1:0");
     const ui = await start("ui");
     const page = await browser.newPage({ viewport: { width: 1280, height: 860 } });
     page.setDefaultTimeout(TIMEOUT_MS);
@@ -75,7 +70,7 @@ export async function withDashboard(services, test) {
       const { body } = await get({ socketPath: `${folder}/zeroscale/${up.child.pid}.sock`, path: "/status" });
       return JSON.parse(body).revisions.find((revision) => revision.service === name);
     };
-    await test({ page, problems, up, ui, file, send, status });
+    await test({ page, problems, up, ui, file, send, status, command, startUp });
   } finally {
     await browser.close();
     children.forEach(({ child }) => child.kill());
@@ -134,11 +129,13 @@ export function judge(what, milliseconds, goal) {
 export async function inspect(page, view, forms = ["narrow", "dark", "light"]) {
   await page.evaluate(axe.source);
   for (const form of forms) {
-    const [colorScheme, width] = [form === "dark" ? "dark" : "light", form === "narrow" ? 375 : 1280];
+    const [colorScheme, width] = [form === "dark" ? "dark" : "light", form === "narrow" ? 360 : 1280];
     await page.emulateMedia({ colorScheme });
     await page.setViewportSize({ width, height: 860 });
     const overflowing = (all) => all.filter((one) => one.scrollWidth > one.clientWidth).map((one) => one.className);
-    await eventually(async () => assert.deepEqual(await page.locator("html, .card").evaluateAll(overflowing), []));
+    await eventually(async () =>
+      assert.deepEqual(await page.locator("html, .top, .card").evaluateAll(overflowing), []),
+    );
     const { violations } = await page.evaluate(() => window.axe.run({ resultTypes: ["violations"] }));
     const serious = violations.filter(({ impact }) => ["serious", "critical"].includes(impact));
     assert.deepEqual(

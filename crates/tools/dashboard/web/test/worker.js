@@ -35,7 +35,10 @@ try {
     await page.getByRole("button", { name: "Problems" }).click();
     await eventually(async () => assert.deepEqual(await names(page), ["mailer"]));
     const { state, decision } = await row(page, "mailer");
-    assert.deepEqual([state, decision], ["Trigger failing", "outbox: the response has nothing at valueLocation"]);
+    assert.deepEqual(
+      [state, decision],
+      ["Trigger failing", "the trigger outbox fails: the response has nothing at valueLocation"],
+    );
     await page.getByRole("button", { name: "All" }).click();
     await inspect(page, "trigger", ["light"]);
   });
