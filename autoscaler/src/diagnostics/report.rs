@@ -42,6 +42,10 @@ pub struct RevisionReport {
     pub sleep: SleepReport,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) capacity: Option<CapacityReport>,
+    /// Why its last start failed, or that of a service that it waits for. It stays until a start succeeds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "typescript", ts(skip))]
+    pub failed_start: Option<String>,
 }
 
 impl RevisionReport {
@@ -62,6 +66,7 @@ impl RevisionReport {
             needs: NeedsReport::of(decider, deciders),
             sleep: SleepReport::of(decider, now),
             capacity: CapacityReport::of(decider, now),
+            failed_start: decider.view.failed_start.clone(),
         }
     }
 

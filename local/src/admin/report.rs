@@ -131,7 +131,8 @@ impl Source {
         };
         let mut obstacles = by_name(self.pods.obstacles());
         let mut failed_starts = by_name(self.pods.failed_starts());
-        let revisions = self.autoscaler.report(query).into_iter().map(|report| {
+        let revisions = self.autoscaler.report(query).into_iter().map(|mut report| {
+            report.failed_start = failed_starts.remove(&report.status.revision);
             let traffic = traffic.remove(&report.status.revision);
             let history = histories.remove(&report.status.revision).unwrap_or_default();
             let mut revision = Revision {
@@ -139,7 +140,6 @@ impl Source {
                 restarts: history.restarts,
                 last_exit: last_exit(&history),
                 obstacle: obstacles.remove(&report.status.revision),
-                failed_start: failed_starts.remove(&report.status.revision),
                 awake_for_seconds: self.holds.awake_for(&report.status.service).map(|time| time.as_secs_f64()),
                 asleep_for_seconds: self.holds.asleep_for(&report.status.service).map(|(time, _)| time.as_secs_f64()),
                 ..Revision::new(report, traffic)

@@ -195,6 +195,8 @@ pub struct ServiceView {
     pub path_since: Moment,
     /// The start failure, while pods cannot be started.
     pub start_failure: Option<StartFailure>,
+    /// Why a start was given up, until a pod is ready. Unlike `start_failure`, it refuses no request.
+    pub failed_start: Option<String>,
     /// The number of pods that are ordered but not started, because of `--max-pods`.
     pub over_limit: u32,
     pub network: Network,
@@ -228,6 +230,7 @@ impl ServiceView {
             path: Path::Activator,
             path_since: now,
             start_failure: None,
+            failed_start: None,
             over_limit: 0,
             network: Network::default(),
             port: None,

@@ -133,6 +133,7 @@ impl Inputs<'_> {
             path,
             path_since: previous.filter(|previous| previous.path == path).map_or(now, |previous| previous.path_since),
             start_failure,
+            failed_start: self.scaled.failed_start.clone().filter(|_| !self.probes),
             over_limit: 0,
             profile: self.scaled.profile,
             network: Network { activators, ..Network::default() },

@@ -63,6 +63,7 @@ fn view(parsed: resolve::View, before: Option<&Arc<ServiceView>>, now: Moment) -
         needs: Arc::default(),
         is_kept_awake: false,
         held_by: None,
+        failed_start: None,
         advice: Vec::new(),
         profile: Default::default(),
     }

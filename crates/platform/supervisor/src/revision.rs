@@ -417,6 +417,7 @@ impl Revision {
             needs: if may_run { self.app.needs.clone() } else { Arc::default() },
             is_kept_awake: self.ordered > 0 && (self.is_kept || self.is_waiting && !self.has_had_order),
             held_by: None,
+            failed_start: None,
             advice: Vec::new(),
             paused: self.refuses,
             over_limit: self.over_limit(),

@@ -30,9 +30,6 @@ pub struct Revision {
     /// What keeps one of its pods from being ready.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub obstacle: Option<String>,
-    /// Why its last start failed, or that of a service that it waits for. It stays until a start succeeds.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub failed_start: Option<String>,
     /// What its owner may want to change, as sentences.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub advice: Vec<String>,
@@ -81,7 +78,6 @@ impl Revision {
             memory_bytes: None,
             not_measured: None,
             obstacle: None,
-            failed_start: None,
             advice: Vec::new(),
             restarts: 0,
             last_exit: None,

@@ -39,6 +39,8 @@ pub struct Scaled {
     pub status: Status,
     /// The `Active` condition, if it names a failure that the pods themselves do not show.
     pub(crate) failure: Option<Condition>,
+    /// The message of [`Reason::LastStartFailed`].
+    pub(crate) failed_start: Option<String>,
     /// Why it stays awake, and how to let it sleep.
     pub(crate) why_awake: Option<String>,
     /// It may doze, and its workload has replicas. A pod that is missing is then about to be replaced.
@@ -66,6 +68,7 @@ impl Entry for Scaled {
             status.members = status.members.map(|members| members.max(record.replicas_of(&spec.scale_target_ref)));
         }
         let compatible = status.awake_for.as_ref().and(status.condition(&ConditionType::Compatible));
+        let given_up = status.conditions.iter().find(|condition| condition.reason == Reason::LastStartFailed);
         let mut settings = Settings::new(&spec);
         settings.invalid.extend(pause.clone().err());
         settings.invalid.extend(awake_until.clone().err());
@@ -84,6 +87,7 @@ impl Entry for Scaled {
         let pods = status.binding.as_ref().map(|binding| PodFilter::new(&name, &binding.target, &binding.selector));
         let mut scaled = Scaled {
             profile: profile.unwrap_or_default(),
+            failed_start: given_up.map(|condition| condition.message.clone()),
             why_awake: compatible.map(|condition| condition.message.clone()),
             ignored_annotations,
             keeps_a_pod: wants_pods && !settings.revision.doze.is_zero(),

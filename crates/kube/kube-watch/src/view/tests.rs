@@ -4,12 +4,16 @@ use kube_api::name::Name;
 use serde_json::{Value, json};
 
 fn scaled() -> Scaled {
+    with_conditions(json!([]))
+}
+
+fn with_conditions(conditions: Value) -> Scaled {
     let binding = json!({
         "target": {"name": "web"}, "resource": "deployments", "selector": "app=web", "originalReplicas": 1,
         "service": "web", "port": {"name": "", "targetPort": 8080}, "activatorPort": 20000,
     });
     let spec = json!({"scaleTargetRef": {"name": "web"}, "service": {"name": "web"}});
-    let object = json!({"metadata": {}, "spec": spec, "status": {"binding": binding}});
+    let object = json!({"metadata": {}, "spec": spec, "status": {"binding": binding, "conditions": conditions}});
     Scaled::new(Name::new("shop", "web"), serde_json::from_value(object).unwrap(), None)
 }
 
@@ -86,6 +90,18 @@ fn inputs<'a>(scaled: &'a Scaled, pods: &'a [Arc<PodInfo>], probes: bool) -> Inp
         needs,
         held_by: None,
         probes,
+    }
+}
+
+#[test]
+fn a_start_that_was_given_up_is_reported_and_refuses_no_request() {
+    for (reason, expected) in [("LastStartFailed", Some("exceeded quota")), ("Idle", None)] {
+        let scaled = with_conditions(json!([{
+            "type": "Active", "status": "False", "reason": reason, "message": "exceeded quota",
+            "lastTransitionTime": "2026-01-01T00:00:00Z", "observedGeneration": 1,
+        }]));
+        let view = inputs(&scaled, &[], false).view(None, Moment::default());
+        assert_eq!((view.failed_start.as_deref(), &view.start_failure), (expected, &None));
     }
 }
 
