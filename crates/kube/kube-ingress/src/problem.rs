@@ -9,12 +9,8 @@ use std::fmt;
 pub enum Reason {
     // Routes and backends
     /// The backend's Service or port does not exist, so its share of the requests gets 500.
-    ///
-    /// Remedy: Create the Service, or name one of its TCP ports.
     BackendNotFound,
     /// The backend is not a Service, or the rule has an `ExtensionRef` filter. Those requests get 500.
-    ///
-    /// Remedy: Route to a Service, and remove the filter.
     InvalidKind,
     /// No ReferenceGrant allows a reference to another namespace. A backend's share of the requests then gets 500.
     ///
@@ -22,65 +18,45 @@ pub enum Reason {
     RefNotPermitted,
     /// The backend's `appProtocol` asks for TLS and its route does not, or the route asks for TLS to a scaled Service. The
     /// backend's share of the requests gets 500. On a Gateway, a listener is neither HTTP nor HTTPS.
-    ///
-    /// Remedy: Use a backend port that speaks clear-text HTTP, or `backend-protocol: HTTPS` on an Ingress to a Service that
-    /// is not scaled. Use only HTTP or HTTPS listeners.
     UnsupportedProtocol,
     /// A rule with an invalid match is dropped, or closed if it has an access check. A rule with an unsupported filter
     /// or option responds with 500, and one with an unknown field is closed. A route without a valid rule is not
-    /// accepted, nor is a listener with client certificates or an unknown field.
-    ///
-    /// Remedy: Correct or remove the field that the message names. See docs/kubernetes/ingress.md#gateway-api.
+    /// accepted, nor is a listener with client certificates or an unknown field. See
+    /// docs/kubernetes/ingress.md#gateway-api.
     UnsupportedValue,
     /// Another rule has the same match for the host, or another Ingress gets the host's unmatched requests. The oldest
     /// object wins, and then the first by namespace and name. A Gateway API route shows this in the condition
     /// `zeroscale.dev/Shadowed`, and a KIngress in `Ready: False`.
-    ///
-    /// Remedy: Change or remove one of the two rules.
     RouteConflict,
-    /// The Secret is missing, or its certificate or key is invalid, so handshakes that need it fail. After an invalid
-    /// edit, running activators keep the last valid pair.
-    ///
-    /// Remedy: Create a Secret of the type `kubernetes.io/tls` with a supported key. See docs/reference/routes.md#tls.
+    /// The Secret is missing or not of the type `kubernetes.io/tls`, or its certificate or key is invalid, so
+    /// handshakes that need it fail. After an invalid edit, running activators keep the last valid pair. See
+    /// docs/reference/routes.md#tls.
     InvalidCertificateRef,
     /// A rule's `sessionPersistence` has an unsupported or unknown field, so the rule is served without sessions.
-    ///
-    /// Remedy: Remove the field that the message names.
     SessionIgnored,
 
     // Access checks
-    /// An access check cannot be enforced, so the route's requests get 503. That includes one on a backend's Service, and
-    /// one of ingress-nginx's on a Gateway API route, unless the route has an access check of its own.
-    ///
-    /// Remedy: Correct or remove the annotation that the message names. See
+    /// An access check cannot be enforced, so the route's requests get 503. That includes one on a backend's Service,
+    /// and one of ingress-nginx's on a Gateway API route, unless the route has an access check of its own. See
     /// docs/moving/ingress-nginx.md#what-fails-closed.
     RouteClosed,
     /// `zeroscale check` has found an access check in ingress-nginx's ConfigMap, which Zeroscale does not read.
-    ///
-    /// Remedy: Put the check on each Ingress.
     GuardsIgnored,
     /// `zeroscale check` has found another controller's policy for the object. Zeroscale does not read it.
     ///
     /// Remedy: If the policy restricts access, put `zeroscale.dev/guards` on the routes.
     PolicyIgnored,
     /// Another route serves a guarded path from the same backend, and its requests are not checked.
-    ///
-    /// Remedy: Guard that route too, or remove it.
     UnguardedPath,
-    /// No rule of the host serves the route's auth URL, so the route's requests get 503.
-    ///
-    /// Remedy: Add a rule for that path on the same host. See docs/reference/guards.md#external-auth.
+    /// No rule of the host serves the route's auth URL, so the route's requests get 503. See
+    /// docs/reference/guards.md#external-auth.
     NoAuthRoute,
     /// A host under `tls` has basic auth with the redirect to HTTPS turned off, so clients are asked for the password
     /// over plain HTTP.
-    ///
-    /// Remedy: Remove the setting that turns the redirect off.
     ClearTextPassword,
 
     // Ingresses
-    /// An annotation is unsupported or invalid, and has no effect.
-    ///
-    /// Remedy: Correct or remove it. See docs/moving/ingress-nginx.md#annotations.
+    /// An annotation is unsupported or invalid, and has no effect. See docs/moving/ingress-nginx.md#annotations.
     AnnotationIgnored,
     /// A canary gets no requests, because it has no main Ingress or adds an access check.
     ///
@@ -89,14 +65,9 @@ pub enum Reason {
     /// The input of `zeroscale check` has the object more than once, and only the last one is checked.
     Duplicate,
     /// Another namespace provides the host's certificate or has reserved the host, so this Ingress's certificate or
-    /// rules are not used.
-    ///
-    /// Remedy: Move the Ingress to that namespace, or use another host. See
-    /// docs/kubernetes/ingress.md#hosts-and-namespaces.
+    /// rules are not used. See docs/kubernetes/ingress.md#hosts-and-namespaces.
     HostConflict,
     /// A path looks like a pattern, such as `/*`, but is matched literally.
-    ///
-    /// Remedy: Write a `Prefix` path, or add the annotation `nginx.ingress.kubernetes.io/use-regex`.
     LiteralPath,
     /// No Ingress names a Secret for a host of an Ingress with a `tls` section, so its handshakes fail.
     ///
@@ -105,71 +76,44 @@ pub enum Reason {
     NoCertificate,
     /// A rule has no host, so it gets the unmatched requests for all hosts. `zeroscale check` also reports a default
     /// backend that does so.
-    ///
-    /// Remedy: Set `host`, unless you want that.
     NoHost,
     /// ingress-nginx would read a path as a regular expression. The message says how Zeroscale matches it.
     ///
     /// Remedy: Add `use-regex` to get ingress-nginx's reading. See docs/moving/ingress-nginx.md#paths.
     PathDiffers,
     /// `zeroscale check` has found a host that only one of ingress-nginx and Zeroscale would redirect to HTTPS.
-    ///
-    /// Remedy: Set the chart value `ingress.httpsRedirect`, or the annotation that the message names.
     RedirectDiffers,
 
     // Gateways
     /// The Gateway's Service has no address yet, so the Gateway is not programmed.
-    ///
-    /// Remedy: If this lasts, run `kubectl describe` on the Service that the message names.
     AddressNotAssigned,
     /// The Gateway's Service has no ready activator yet.
     Pending,
     /// The Gateway's Service cannot be written, or all activator ports are in use.
-    ///
-    /// Remedy: Raise the quota or change the policy that the message names, or delete unused Gateways.
     NoResources,
     /// The Gateway or its class has an unsupported or unknown field, or a listener cannot be programmed. `zeroscale check` also reports an
     /// object that it cannot decode, or whose kind is not supported.
-    ///
-    /// Remedy: Correct or remove the field that the message names.
     Invalid,
     /// The Gateway or its class has a `parametersRef`, which is not supported.
-    ///
-    /// Remedy: Remove the field.
     InvalidParameters,
-    /// The Gateway asks for a fixed address, which is not supported.
-    ///
-    /// Remedy: Remove `spec.addresses`.
+    /// The Gateway has `spec.addresses`, which is not supported.
     UnsupportedAddress,
     /// At least one listener is not accepted. The valid listeners are still served.
-    ///
-    /// Remedy: Correct the listener that the message names.
     ListenersNotValid,
     /// An HTTP listener and an HTTPS listener have the same port, which stays closed.
-    ///
-    /// Remedy: Give them different ports.
     ProtocolConflict,
-    /// A listener's `allowedRoutes.kinds` has an unsupported kind.
-    ///
-    /// Remedy: List only HTTPRoute and GRPCRoute.
+    /// A listener's `allowedRoutes.kinds` has another kind than HTTPRoute and GRPCRoute.
     InvalidRouteKinds,
     /// No listener has the route's `sectionName` and `port`, so that Gateway does not serve the route.
-    ///
-    /// Remedy: Correct the route's `parentRefs`.
     NoMatchingParent,
-    /// No listener allows the route's kind from its namespace, so that Gateway does not serve the route.
-    ///
-    /// Remedy: Admit the route in a listener's `allowedRoutes`.
+    /// No listener's `allowedRoutes` admits the route's kind from its namespace, so that Gateway does not serve the
+    /// route.
     NotAllowedByListeners,
     /// No listener serves any of the route's hosts, so that Gateway does not serve the route.
-    ///
-    /// Remedy: Change the route's `hostnames` or a listener's `hostname`.
     NoMatchingListenerHostname,
 
     // KIngresses
     /// A field is invalid, so `Ready` is `False`. The valid rules are still served.
-    ///
-    /// Remedy: Correct the field that the message names.
     InvalidSpec,
     /// A backend Service that does not belong to a revision has no ready pod yet. `Ready` is `Unknown`, as it is while
     /// a Service or a Secret is missing or unusable.

@@ -58,120 +58,79 @@ pub enum Reason {
     /// The activators have not taken over the Service yet.
     ///
     /// Remedy: If it lasts more than a few seconds, check that the activators are ready, and that no policy keeps the
-    /// autoscalers from the port in the message. If your network plugin ignores `endPort`, set the chart value
-    /// `networkPolicy.portRanges=false`.
+    /// autoscalers from the port in the message. See docs/kubernetes/platforms.md#network-plugins.
     Pending,
     /// A pod is starting, to try a changed template. See docs/kubernetes/releases.md.
-    ///
-    /// Remedy: If the pod does not start, read the `Active` condition.
     TryingTemplate,
     /// The pods of the workload's template do not start. An older pod that still serves is kept.
-    ///
-    /// Remedy: Fix the cause in the message, or roll back.
     TemplateFailed,
 
     // Refusals
     /// An admission policy or a quota rejects one of Zeroscale's writes.
     ///
-    /// Remedy: Change the policy or quota that the message names. If it names `zeroscale-autoscaler`, another mutating
-    /// webhook changes the object too. Exempt the autoscalers' service account from that webhook, or set the chart
-    /// value `admissionPolicy.enabled=false`.
+    /// Remedy: If the message names `zeroscale-autoscaler`, another mutating webhook changes the object too. Exempt the
+    /// autoscalers' service account from that webhook, or set the chart value `admissionPolicy.enabled=false`.
     WriteDenied,
     /// The field that the message names is invalid. An error in `staticResponses`, `waitingPage` or `affinity` turns
     /// off all three.
     InvalidSpec,
     /// The port is missing or ambiguous, or does not speak clear-text HTTP.
     ///
-    /// Remedy: Follow the message. For another protocol, leave out `service`, and scale the workload by triggers or as
-    /// a dependency. See docs/kubernetes/adopt.md#the-apps-port.
+    /// Remedy: For another protocol, leave out `service`, and scale the workload by triggers or as a dependency. See
+    /// docs/kubernetes/adopt.md#the-apps-port.
     InvalidPort,
-    /// The Service does not exist.
-    ///
-    /// Remedy: Correct the name. The object must be in the ScaledService's namespace.
+    /// The Service does not exist in the ScaledService's namespace.
     ServiceNotFound,
     /// The Service has the type `ExternalName`, and so no cluster IP.
-    ///
-    /// Remedy: Give the callers a Service with a cluster IP, and name that Service.
     ExternalNameService,
     /// The Service is headless, and so has no cluster IP.
-    ///
-    /// Remedy: Give the callers a Service with a cluster IP, and name that Service.
     HeadlessService,
     /// Argo Rollouts manages the Service's selector.
     ManagedService,
     /// The Service selects other pods than the workload's, as it does after a blue-green switch.
-    ///
-    /// Remedy: Correct the Service's selector or `scaleTargetRef`.
     SelectorMismatch,
     /// A NetworkPolicy would keep the activators from reaching the app. It counts even if the network plugin does not
-    /// enforce policies.
-    ///
-    /// Remedy: Add the rule from the message, and keep the rules for your callers. See
-    /// docs/kubernetes/security.md#networkpolicies.
+    /// enforce policies. See docs/kubernetes/security.md#networkpolicies.
     PolicyBlocksActivators,
-    /// An egress policy lets pods call the workload, but not the activators.
-    ///
-    /// Remedy: Add the rule from the message, or acknowledge `blocked-callers`. See
+    /// An egress policy lets pods call the workload, but not the activators. Entry: `blocked-callers`. See
     /// docs/kubernetes/security.md#egress-rules.
     PolicyBlocksCallers,
-    /// The workload's NetworkPolicy would not be copied, so the activators would admit callers that it denies.
-    ///
-    /// Remedy: Turn on the chart values `networkPolicy.enabled` and `networkPolicy.perService`, or acknowledge
-    /// `policy-bypassed`.
+    /// The chart's values keep the workload's NetworkPolicy from being copied, so the activators would admit callers
+    /// that it denies. Entry: `policy-bypassed`.
     PolicyBypassed,
     /// The Service has a traffic policy of `Local`. While the activators are in the path, only their nodes would
-    /// respond, and the app would not see its clients' addresses.
-    ///
-    /// Remedy: Use the policy `Cluster`, or acknowledge `local-traffic-policy`.
+    /// respond, and the app would not see its clients' addresses. Entry: `local-traffic-policy`.
     LocalTrafficPolicy,
-    /// The Service also selects the pods of another workload, which would get no requests.
-    ///
-    /// Remedy: Narrow the selector, or acknowledge `shared-service`.
+    /// The Service also selects the pods of another workload, which would get no requests. Entry: `shared-service`.
     SharedService,
-    /// The Service has `publishNotReadyAddresses`, but only ready pods would get requests.
-    ///
-    /// Remedy: Remove the field, or acknowledge `not-ready-addresses`.
+    /// The Service has `publishNotReadyAddresses`, but only ready pods would get requests. Entry:
+    /// `not-ready-addresses`.
     NotReadyAddresses,
-    /// A cloud load balancer sends to the pods, and `acknowledge` does not name its vendor.
-    ///
-    /// Remedy: Apply the vendor's remedy, and then add the vendor to `acknowledge`. See
+    /// A cloud load balancer sends to the pods, and `acknowledge` does not name its vendor. See
     /// docs/kubernetes/platforms.md#load-balancers-and-meshes.
     PodTargets,
     /// A Route or an Application Gateway names the app's port by its number.
-    ///
-    /// Remedy: Put the name of the Service's port in the Route. For Application Gateway, give the Service a named
-    /// `targetPort`.
     NumericTargetPort,
-    /// The workload is in a service mesh that `acknowledge` does not name.
-    ///
-    /// Remedy: Apply the vendor's remedy, and then add the vendor to `acknowledge`. See
+    /// The workload is in a service mesh that `acknowledge` does not name. See
     /// docs/kubernetes/platforms.md#load-balancers-and-meshes.
     ServiceMesh,
-    /// The workload does not exist.
-    ///
-    /// Remedy: Correct the name. The object must be in the ScaledService's namespace. For a StatefulSet, set
-    /// `scaleTargetRef.kind`.
+    /// The workload does not exist in the ScaledService's namespace. A StatefulSet needs `scaleTargetRef.kind`.
     TargetNotFound,
     /// The workload has no scale subresource, or that has no selector.
     TargetNotScalable,
     /// The autoscalers may not scale this kind of workload.
-    ///
-    /// Remedy: Add the resource to the chart value `scaleTargets`.
     TargetForbidden,
     /// The workload's API group does not respond, as when an APIService is down.
     TargetUnavailable,
-    /// A HorizontalPodAutoscaler scales the workload, and the spec has neither `scaledBy: keda` nor `paused: true`.
-    ///
-    /// Remedy: Replace the HPA, or set `scaledBy: keda` to keep KEDA. See docs/moving/keda.md.
+    /// A HorizontalPodAutoscaler scales the workload, and the spec has neither `scaledBy: keda` nor `paused: true`. See
+    /// docs/moving/keda.md.
     TargetHasHPA,
-    /// `minScale` or `activationScale` asks for several pods, which would write to one volume claim.
-    ///
-    /// Remedy: Lower both to 1. If the pods can share the claim, set `acknowledge: [shared-claim]`. See
+    /// `minScale` or `activationScale` asks for several pods, which would write to one volume claim. See
     /// docs/kubernetes/volumes.md.
     TargetRunsOnce,
     /// Another ScaledService has the Service or the workload.
     ///
-    /// Remedy: Delete one of the two. To scale one workload by several Services, use `additionalPorts`.
+    /// Remedy: To scale one workload by several Services, use `additionalPorts`.
     Conflict,
     /// All activator ports that the service could use are taken. See docs/kubernetes/install.md#limits.
     TooManyServices,
@@ -199,8 +158,6 @@ pub enum Reason {
     /// SIGTERM. If a pod is ready, check that it has the labels of the Service's selector.
     Starting,
     /// The first pod waits for a dependency with `ready: true`.
-    ///
-    /// Remedy: Read the `Active` condition of that dependency.
     WaitingForNeeds,
 
     // Failures
@@ -213,12 +170,8 @@ pub enum Reason {
     /// Remedy: Check the app's readiness probe and the Service's `targetPort`. For a slow app, raise `timeouts.start`.
     StartTimeout,
     /// No node fits the pod. Held requests keep waiting.
-    ///
-    /// Remedy: Add capacity, or lower the pod's resource requests.
     Unschedulable,
     /// Pods cannot be created. After 20 s, held requests get `start_failed`.
-    ///
-    /// Remedy: Change the quota or the admission policy that the message names.
     ReplicaFailure,
     /// The containers have run for 30 s, but the app's port is closed or its probe fails. Held requests keep waiting.
     ///
@@ -228,8 +181,8 @@ pub enum Reason {
     /// Kubernetes reports the pods as ready, but a request and the activators' probes have failed. Held requests keep
     /// waiting.
     ///
-    /// Remedy: Check that the app listens, and that `trustedRanges` covers the activators. Check that all policies
-    /// admit the activators, including those of Cilium, Calico or a service mesh, which Zeroscale cannot see.
+    /// Remedy: Check that `trustedRanges` covers the activators. Also check the policies of Cilium, Calico or a service
+    /// mesh, which Zeroscale cannot see.
     Unreachable,
     /// No pod is ready, and one is on a lost node. The message says whether it will be replaced. Held requests keep
     /// waiting. See docs/kubernetes/failures.md#lost-nodes.
@@ -243,15 +196,9 @@ pub enum Reason {
     /// The spec has `sidecar: false`, or a concurrency limit that covers several ports.
     Disabled,
     /// A NetworkPolicy admits the activators to the app's port, but not to the sidecar's. New pods get no sidecar, and
-    /// requests bypass those that exist.
-    ///
-    /// Remedy: Add the rule from the message, and restart the workload. See
-    /// docs/kubernetes/security.md#networkpolicies.
+    /// requests bypass those that exist. See docs/kubernetes/security.md#networkpolicies.
     PolicyBlocksSidecar,
-    /// Pods did not start with the sidecar, so new ones get none.
-    ///
-    /// Remedy: Fix the cause at the end of the message, and restart the workload. See
-    /// docs/kubernetes/sidecar.md#fallback.
+    /// Pods did not start with the sidecar, so new ones get none. See docs/kubernetes/sidecar.md#fallback.
     FellBack,
     /// There are no pods.
     NoPods,
@@ -262,8 +209,6 @@ pub enum Reason {
     /// `sidecar: false`. For other causes, see docs/kubernetes/troubleshoot.md#no-sidecar-is-injected.
     Missing,
     /// Some sidecars have an earlier limit, timeout, port or address. An earlier image does not count.
-    ///
-    /// Remedy: Run `kubectl rollout restart` on the workload.
     Outdated,
 
     // SignalsHealthy
@@ -271,9 +216,8 @@ pub enum Reason {
     Read,
     /// Some signals have not been read yet.
     NotReadYet,
-    /// A signal cannot be read. The message has each such signal and its error.
-    ///
-    /// Remedy: See docs/kubernetes/troubleshoot.md#a-trigger-or-a-cpu-target-has-no-effect.
+    /// A signal cannot be read. The message has each such signal and its error. See
+    /// docs/kubernetes/troubleshoot.md#a-trigger-or-a-cpu-target-has-no-effect.
     SignalFailed,
 
     // Compatible
@@ -284,105 +228,69 @@ pub enum Reason {
     /// The Service selects by a label that the template lacks, such as `role: primary`. Only those pods get requests.
     /// No pod is removed, because a new one might never get the label. A selector for a single pod of a StatefulSet
     /// causes no warning, and wakes enough replicas to include that pod.
-    ///
-    /// Remedy: Add the label to the pod template, or remove it from the selector.
     NarrowSelector,
     /// The last pod is kept but does not doze, because the chart value `deletionCost.enabled` is `false`.
     CannotDoze,
     /// An activator has received a TLS handshake for the service within the last 10 minutes. Such callers fail. A port
     /// scanner causes the warning too.
-    ///
-    /// Remedy: If the app speaks TLS on that port, name another port, or delete the ScaledService.
     TLSHandshakes,
     /// The ScaledService or its Service has an annotation for guards, which only routes can have. All requests get 503.
-    ///
-    /// Remedy: Move the annotation to the Ingress or the route.
     RouteClosed,
     /// The Service prefers nearby endpoints, by `trafficDistribution` or a topology annotation. Zeroscale's endpoints
     /// have no hints, so requests cross zones, which clouds may bill.
-    ///
-    /// Remedy: Remove the preference, or leave this Service to Kubernetes.
     TopologyIgnored,
     /// The ScaledService has an annotation of KEDA other than `paused` and `paused-replicas`.
-    ///
-    /// Remedy: Remove it, and bound the replicas with `minScale` and `maxScale`.
     AnnotationIgnored,
     /// The Service has `sessionAffinity: ClientIP`, but the spec's `affinity` overrides it.
     SessionAffinity,
-    /// Zeroscale cannot replace the pods that ran before the adoption, so they stay.
-    ///
-    /// Remedy: Replace them as the message says. See docs/kubernetes/adopt.md#pods-from-before-the-adoption.
+    /// Zeroscale cannot replace the pods that ran before the adoption, so they stay. See
+    /// docs/kubernetes/adopt.md#pods-from-before-the-adoption.
     UncountedPods,
     /// Helm or another tool sets the workload's `replicas` by server-side apply. Once Zeroscale has scaled the
-    /// workload, the warning stays until the template changes or the autoscalers restart.
-    ///
-    /// Remedy: Let the tool force conflicts, or ignore the field. See docs/kubernetes/releases.md#gitops.
+    /// workload, the warning stays until the template changes or the autoscalers restart. See
+    /// docs/kubernetes/releases.md#gitops.
     ReplicasApplied,
     /// A PodDisruptionBudget's `minAvailable` allows no eviction at the fewest pods that the workload runs with. That
     /// blocks node drains.
-    ///
-    /// Remedy: Give it `maxUnavailable` instead.
     DisruptionBudget,
-    /// The spec allows several pods, but they would write to one volume claim. The workload gets no further pod.
-    ///
-    /// Remedy: Set `scaling.maxScale: 1`, or `acknowledge: [shared-claim]` if the pods can share the claim. See
-    /// docs/kubernetes/volumes.md.
+    /// The spec allows several pods, but they would write to one volume claim. The workload gets no further pod. Entry:
+    /// `shared-claim`. See docs/kubernetes/volumes.md.
     SharedClaim,
-    /// Another object controls the workload, and its operator may set the replicas too.
-    ///
-    /// Remedy: Have the operator leave `replicas` unset. See docs/kubernetes/releases.md#replicas-that-others-set.
+    /// Another object controls the workload, and its operator may set the replicas too. See
+    /// docs/kubernetes/releases.md#replicas-that-others-set.
     ControllingOwner,
 
     // Stays awake
-    /// Kubernetes would delete the claims of each pod that is scaled away. No pod is removed, also not for a pause.
-    /// KEDA does not heed that.
-    ///
-    /// Remedy: Set `persistentVolumeClaimRetentionPolicy.whenScaled` to `Retain`, or acknowledge `deletes-claims`.
+    /// Kubernetes would delete the claims of each pod that is scaled away. No pod is removed, but KEDA does not heed
+    /// that. Entry: `deletes-claims`.
     DeletesClaims,
     /// The rollout is paused, has a partition, or waits for `OnDelete`. After a sleep, all pods would have the new
-    /// template.
-    ///
-    /// Remedy: End the rollout, or acknowledge `held-rollout`.
+    /// template. Entry: `held-rollout`.
     HeldRollout,
     /// The members of a StatefulSet start in turn, each once the one before is ready. If their readiness probe needs a
-    /// quorum, they never wake.
-    ///
-    /// Remedy: Use the policy `Parallel`, or acknowledge `ordered-members`. See
-    /// docs/kubernetes/volumes.md#statefulsets.
+    /// quorum, they never wake. Entry: `ordered-members`. See docs/kubernetes/volumes.md#statefulsets.
     OrderedMembers,
-    /// An ephemeral claim or an `emptyDir` would be deleted with its pod.
-    ///
-    /// Remedy: Give the data a persistent volume, or acknowledge `ephemeral-data`. See
+    /// An ephemeral claim or an `emptyDir` would be deleted with its pod. Entry: `ephemeral-data`. See
     /// docs/kubernetes/volumes.md#what-keeps-a-service-awake.
     EphemeralData,
-    /// The pods write to a `hostPath`, and could wake on another node.
-    ///
-    /// Remedy: Tie them to their node with a `nodeSelector`, or acknowledge `host-path`.
+    /// The pods write to a `hostPath`, and could wake on another node. Entry: `host-path`.
     HostPath,
-    /// The pod template has an annotation of Velero or K8up for a backup that needs a running pod.
-    ///
-    /// Remedy: Back up by volume snapshots, or acknowledge `pod-backup`.
+    /// The pod template has `backup.velero.io/backup-volumes`, a backup hook of Velero or `k8up.io/backupcommand`,
+    /// which need a running pod. Entry: `pod-backup`.
     PodBackup,
-    /// Another Service selects the same pods. Its requests are not counted, and wake nothing.
-    ///
-    /// Remedy: Set the `additionalPorts` from the message, or acknowledge `other-ports`. See
+    /// Another Service selects the same pods. Its requests are not counted, and wake nothing. Entry: `other-ports`. See
     /// docs/kubernetes/adopt.md#further-ports-and-services.
     OtherService,
     /// The Service has another port, or the pods have a host port. Its requests are not counted, and wake nothing.
-    ///
-    /// Remedy: The same as for `OtherService`.
+    /// Entry: `other-ports`.
     OtherPort,
 
     // Paused
     /// True: the replicas are held or left alone. It is also a reason of `Active`, at zero.
     Paused,
     /// True: somebody else has scaled the workload to zero, so requests get 503.
-    ///
-    /// Remedy: Raise the workload's replicas.
     Stopped,
     /// KEDA or an HPA writes the replicas, so the pause has no effect.
-    ///
-    /// Remedy: Pause the ScaledObject or remove the HPA.
     ScaledElsewhere,
 
     #[serde(untagged)]

@@ -86,9 +86,6 @@ reason_codes! {
         "no service matches this host";
     /// The request queue is full.
     ///
-    /// By default, the activator holds up to 10,000 requests for each revision and 20,000 in total. The sidecar queues
-    /// ten requests for each slot, or 10,000 if it is injected on Kubernetes.
-    ///
     /// Retry: yes
     ///
     /// Remedy: If the error recurs, raise `--max-scale` or `--container-concurrency`. To lengthen the queue, raise
@@ -98,8 +95,7 @@ reason_codes! {
         "pending request queue full";
     /// There is no memory for another held request or large request head.
     ///
-    /// A held request takes memory for its head and the first 16 KiB of its body. By default, the budget is 32 MiB for
-    /// each revision and 64 MiB in total.
+    /// A held request takes memory for its head and the first 16 KiB of its body.
     ///
     /// If the response names large request heads, their own budget is used up. A head is large above 8 KiB, or from
     /// 1 KiB while its client pauses in the middle of it.
@@ -112,8 +108,8 @@ reason_codes! {
         "no memory left for waiting requests";
     /// No slot became free within the wait limit.
     ///
-    /// The request was held for longer than `--wait-limit`, counted from its arrival. The response body says whether no
-    /// pod became ready or all pods were busy.
+    /// `--wait-limit` counts from the request's arrival. The response body says whether no pod became ready or all pods
+    /// were busy.
     ///
     /// Retry: yes
     ///
@@ -123,21 +119,19 @@ reason_codes! {
         "no instance had a free slot within the wait limit";
     /// The response did not begin in time.
     ///
-    /// The timeout is `--response-start-timeout`, a ScaledService's `timeouts.responseStart`, or Knative's
-    /// `responseStartTimeoutSeconds`. Time in the sidecar's queue counts towards it. Time for which the activator holds
-    /// the request counts only in strict mode or with `--charge-wait`.
+    /// The timeout is `--response-start-timeout`. Time for which the activator holds the request counts only in strict
+    /// mode or with `--charge-wait`.
     ///
     /// Retry: no
     ///
-    /// Remedy: Find out why the app takes so long to begin its response, or raise the timeout. See
-    /// docs/reference/timeouts.md.
+    /// Remedy: Speed up the app, or raise the timeout. See docs/reference/timeouts.md.
     FirstByteTimeout = "first_byte_timeout", Refusal, GATEWAY_TIMEOUT, DEADLINE_EXCEEDED, NO_RETRY,
         "request timeout";
     /// Nothing was sent to the client for too long.
     ///
-    /// The timeout is `--progress-timeout` (300 s by default), `--idle-timeout`, or the `read` or `send` timeout of an
-    /// ingress rule. If the response has already begun, the proxy aborts it. `--idle-timeout` also closes a WebSocket
-    /// that is idle in both directions.
+    /// The timeout is `--progress-timeout`, `--idle-timeout`, or the `read` or `send` timeout of an ingress rule. If
+    /// the response has already begun, the proxy aborts it. `--idle-timeout` also closes a WebSocket that is idle in
+    /// both directions.
     ///
     /// Retry: no
     ///
@@ -146,9 +140,8 @@ reason_codes! {
         "request timeout";
     /// The request exceeded its total timeout.
     ///
-    /// The timeout is `--timeout`, a ScaledService's `timeouts.total`, Knative's `timeoutSeconds`, or an ingress rule's
-    /// request or backend timeout. It expires even while data flows, so the app may be working correctly. If the
-    /// response has already begun, the proxy aborts it.
+    /// The timeout is `--timeout`, or an ingress rule's request or backend timeout. It expires even while data flows,
+    /// so the app may be working correctly. If the response has already begun, the proxy aborts it.
     ///
     /// Retry: no
     ///
@@ -171,9 +164,8 @@ reason_codes! {
         "the service cannot be started";
     /// No pod became ready in time.
     ///
-    /// The app runs, but did not pass its readiness probe within `--start-timeout`, or a ScaledService's
-    /// `timeouts.start`. Requests are refused until a pod is ready. Zeroscale restarts a local process, but not a
-    /// Kubernetes pod.
+    /// The app runs, but did not pass its readiness probe within `--start-timeout`. Requests are refused until a pod is
+    /// ready. Zeroscale restarts a local process, but not a Kubernetes pod.
     ///
     /// Retry: yes
     ///
@@ -227,7 +219,7 @@ reason_codes! {
     ///
     /// Retry: yes
     ///
-    /// Remedy: Retry the request, preferably at another replica.
+    /// Remedy: Retry, preferably at another replica.
     Draining = "draining", Refusal, SERVICE_UNAVAILABLE, UNAVAILABLE, RETRY,
         "shutting down";
     /// The request is invalid or cannot be forwarded.
@@ -276,7 +268,7 @@ reason_codes! {
     ///
     /// Retry: yes, on a new connection
     ///
-    /// Remedy: Have the client reconnect, or raise `--upgrade-timeout`. The value `0` makes the lifetime unlimited.
+    /// Remedy: Have the client reconnect, or raise `--upgrade-timeout`.
     UpgradeTimeout = "upgrade_timeout", Refusal, GATEWAY_TIMEOUT, DEADLINE_EXCEEDED, NO_RETRY,
         "the upgraded connection timed out";
     /// The revision was deleted while the request was held.
@@ -291,9 +283,9 @@ reason_codes! {
         "the service was removed";
     /// The client wakes too many services.
     ///
-    /// The client has already woken `--wakes-per-caller` services in the last second. Each IPv4 address and each IPv6
-    /// /64 counts as one client. The counts are estimates, and can be too high when thousands of clients wake services
-    /// at once. Requests for running or starting services are not limited.
+    /// The client has already woken `--wakes-per-caller` services in the last second. An IPv6 /64 counts as one client.
+    /// The counts are estimates, and can be too high when thousands of clients wake services at once. Requests for
+    /// running or starting services are not limited.
     ///
     /// Retry: yes
     ///
@@ -320,8 +312,7 @@ reason_codes! {
     ///
     /// Retry: yes
     ///
-    /// Remedy: If your clients pause for longer on purpose, raise `--body-timeout` or `ZEROSCALE_BODY_TIMEOUT`. The
-    /// value `0` turns the timeout off.
+    /// Remedy: If your clients pause for longer on purpose, raise `--body-timeout`.
     BodyTimeout = "body_timeout", Refusal, REQUEST_TIMEOUT, KEEPS_HTTP_STATUS, NO_RETRY,
         "the request body did not arrive in time";
     /// The service is held at zero for maintenance.
@@ -332,8 +323,8 @@ reason_codes! {
     ///
     /// Retry: yes
     ///
-    /// Remedy: To resume the service, remove `spec.paused` and `spec.pausedReplicas` from the ScaledService. Also
-    /// remove KEDA's annotations `autoscaling.keda.sh/paused` and `autoscaling.keda.sh/paused-replicas`.
+    /// Remedy: Remove `spec.paused` and `spec.pausedReplicas`, and KEDA's annotations `autoscaling.keda.sh/paused` and
+    /// `autoscaling.keda.sh/paused-replicas`.
     Paused = "paused", Refusal, SERVICE_UNAVAILABLE, KEEPS_HTTP_STATUS, NO_RETRY,
         "the service is paused";
     /// The request keeps coming back to the ingress.
@@ -355,15 +346,14 @@ reason_codes! {
     ///
     /// Retry: after the route is corrected
     ///
-    /// Remedy: Correct the invalid field. On Kubernetes, `kubectl describe` names it in a `RouteClosed` Event.
-    /// Elsewhere, the log names it. See docs/reference/guards.md and docs/moving/ingress-nginx.md.
+    /// Remedy: Correct the field that the log names, or on Kubernetes the Event `RouteClosed`. See
+    /// docs/reference/guards.md#invalid-guards and docs/moving/ingress-nginx.md#what-fails-closed.
     RouteClosed = "route_closed", Refusal, SERVICE_UNAVAILABLE, KEEPS_HTTP_STATUS, NO_RETRY,
         "the route's configuration cannot be carried out";
     /// The client's address is not allowed.
     ///
-    /// The route's `allow` and `deny` lists are compared with the connection's peer. Behind a trusted proxy, they are
-    /// compared with the last address in `X-Forwarded-For` that is not a trusted proxy. On one machine, they refuse an
-    /// unlisted local proxy and other users' programs, whose clients are unknown.
+    /// The route's `allow` or `deny` list refuses it. On one machine, the lists also refuse an unlisted local proxy and
+    /// other users' programs, whose clients are unknown.
     ///
     /// An activator also refuses its own node where the workload's NetworkPolicy does not admit that. See
     /// docs/kubernetes/security.md#networkpolicies.
@@ -424,7 +414,7 @@ reason_codes! {
         "a user name and password are needed";
     /// The auth server denied the request.
     ///
-    /// The route's auth server responded with 403. The body of that response is not passed to the client.
+    /// It responded with 403, whose body is not passed to the client.
     ///
     /// Retry: no
     ///
@@ -452,9 +442,8 @@ reason_codes! {
     ///
     /// Retry: yes
     ///
-    /// Remedy: Check whether `zeroscale_activator_memory_bytes` stays near four fifths of
-    /// `zeroscale_activator_memory_limit_bytes` under ordinary load. If it does, raise the container's memory limit or
-    /// `ZEROSCALE_MEMORY_MIB_MAX`, or add activators. See docs/tasks/sizing.md.
+    /// Remedy: If `zeroscale_activator_memory_bytes` stays near four fifths of `zeroscale_activator_memory_limit_bytes`
+    /// under ordinary load, add activators or raise the limit. See docs/reference/activator.md#memory.
     MemoryFull = "memory_full", Refusal, SERVICE_UNAVAILABLE, KEEPS_HTTP_STATUS, RETRY,
         "no memory is left for this service's requests";
     /// The client stopped reading its response.
@@ -466,8 +455,7 @@ reason_codes! {
     ///
     /// Retry: if idempotent
     ///
-    /// Remedy: If your clients pause downloads for longer and cannot resume them, raise `--send-timeout` or
-    /// `ZEROSCALE_SEND_TIMEOUT`. The value `0` turns the timeout off.
+    /// Remedy: If your clients pause downloads for longer and cannot resume them, raise `--send-timeout`.
     SendTimeout = "send_timeout", LogOnly, REQUEST_TIMEOUT, KEEPS_HTTP_STATUS, NO_RETRY, "";
     /// A route redirects this request.
     ///
@@ -486,7 +474,7 @@ reason_codes! {
     /// Status: as configured; 200 by default
     ///
     /// Remedy: To let the app respond, remove the path from the service's `staticResponses` or the route's `responses`.
-    /// Requests for the path then wake the service. See docs/tasks/stays-awake.md.
+    /// Requests for the path then wake the service. See docs/tasks/stays-awake.md#static-responses.
     StaticAnswer = "static_answer", Local, OK, KEEPS_HTTP_STATUS, NO_RETRY, "";
     /// A browser asked for a page while the service was starting.
     ///
@@ -496,7 +484,7 @@ reason_codes! {
     /// Retry: yes
     ///
     /// Remedy: If the page does not go away, run `zeroscale why NAME`. If a program gets the page, remove `text/html`
-    /// from its `Accept` header, and its request is held instead. See docs/tasks/slow-start.md.
+    /// from its `Accept` header, and its request is held instead. See docs/tasks/slow-start.md#the-waiting-page.
     WaitingPage = "waiting_page", Local, SERVICE_UNAVAILABLE, KEEPS_HTTP_STATUS, NO_RETRY, "";
     /// Zeroscale responded to a CORS preflight.
     ///
@@ -522,8 +510,8 @@ reason_codes! {
     ///
     /// Retry: no
     ///
-    /// Remedy: Open the address that `zeroscale ui` printed. From another machine, forward its port with `ssh -L`. See
-    /// docs/machine/security.md.
+    /// Remedy: Open the address that `zeroscale ui` printed. For another machine, see
+    /// docs/machine/security.md#the-dashboard.
     ForbiddenHost = "forbidden_host", Dashboard, FORBIDDEN, KEEPS_HTTP_STATUS, NO_RETRY, "";
     /// The request to the dashboard lacks its token.
     ///
