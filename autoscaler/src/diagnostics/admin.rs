@@ -79,7 +79,8 @@ async fn why(reports: &impl Reports, uri: Uri) -> Page {
     let reports = reports.clone();
     let now = clock::now();
     in_background(move || {
-        let Some(response) = why_api::answer(&reports, uri.path(), uri.query(), now) else {
+        let amend = |explanations: &mut [Explanation]| reports.amend(explanations);
+        let Some(response) = why_api::answer(reports.autoscaler(), amend, uri.path(), uri.query(), now) else {
             return text_page(StatusCode::NOT_FOUND, "not found\n");
         };
         let code = StatusCode::from_u16(response.code).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);

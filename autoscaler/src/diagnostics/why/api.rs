@@ -2,7 +2,7 @@
 //! service, a revision or `namespace/revision`.
 
 use super::{Explanation, Refused, time, words};
-use crate::diagnostics::admin::Reports;
+use crate::Autoscaler;
 use model::moment::Moment;
 use runtime::clock;
 use serde::{Deserialize, Serialize};
@@ -53,7 +53,13 @@ impl Fault {
 
 /// Responds with the explanation, and with what the platform says about each revision now. Returns `None` if the path
 /// is not this endpoint's.
-pub(crate) fn answer(reports: &impl Reports, path: &str, query: Option<&str>, now: Moment) -> Option<Answer> {
+pub(crate) fn answer(
+    autoscaler: &Autoscaler,
+    amend: impl FnOnce(&mut [Explanation]),
+    path: &str,
+    query: Option<&str>,
+    now: Moment,
+) -> Option<Answer> {
     let name = percent_decode(path.strip_prefix(PREFIX)?);
     // If a parameter repeats, its last value applies.
     let parameters: HashMap<String, String> = query.unwrap_or_default().split('&').map(parse_parameter).collect();
@@ -68,11 +74,11 @@ pub(crate) fn answer(reports: &impl Reports, path: &str, query: Option<&str>, no
         let no_suggestions = Vec::new();
         return Some(refuse(&name, at, Refused::Unknown(no_suggestions)));
     }
-    let mut revisions = match reports.autoscaler().explanations(&name, at.map(clock::from_wall), now) {
+    let mut revisions = match autoscaler.explanations(&name, at.map(clock::from_wall), now) {
         Ok(revisions) => revisions,
         Err(refused) => return Some(refuse(&name, at, refused)),
     };
-    reports.amend(&mut revisions);
+    amend(&mut revisions);
     if parameters.get("format").is_some_and(|format| format == "text") {
         Some(Answer { code: 200, json: false, body: words::explain(&revisions, &zone) })
     } else {
