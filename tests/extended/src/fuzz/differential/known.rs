@@ -111,14 +111,6 @@ pub(super) const LAXER: &[Laxer] = &[
             invalid.any(|byte| us.target.contains(&format!("%{byte:02X}")))
         },
     },
-    Laxer {
-        what: "a fragment that is not UTF-8: it is dropped unread",
-        of: |us, input| {
-            let start = format!("{}#", us.target);
-            let words = input.split(|byte| b" \r\n".contains(byte));
-            words.filter_map(|word| word.strip_prefix(start.as_bytes())).any(|rest| str::from_utf8(rest).is_err())
-        },
-    },
 ];
 
 fn is_chunked(them: &Served) -> bool {

@@ -172,7 +172,7 @@ mod tests {
         assert!(known("GET / HTTP/1.1\r\nHost: a\r\nX: 1\r\n 2\r\n\r\n").is_some());
         let chunked = "POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n";
         assert!(known(&format!("{chunked}00000000000000005\r\nhello\r\n0\r\n\r\n")).is_some());
-        assert!(compare(b"POST /a?b#\xe3 HTTP/1.0\r\n\r\n").unwrap().known.is_some());
+        assert!(known("POST /a?b#c HTTP/1.0\r\n\r\n").is_some());
         assert_eq!(known("GET / HTTP/1.1\r\nHost: a\r\n\r\n"), None);
         assert_eq!(known("GET\r\n\r\n"), None);
     }
