@@ -96,7 +96,7 @@ fn consequences(manifest: &Manifest, earlier: &Manifest) -> Option<Blame> {
     errors.blame()
 }
 
-/// Keeps the activator told of the services that are left out, so that their addresses and `status` can say why.
+/// Sends the activator each new list of invalid services, so that their addresses and `status` can say why.
 pub(super) async fn announce(mut in_force: watch::Receiver<Arc<Manifest>>, activator: Activator) {
     in_force.mark_changed();
     while in_force.changed().await.is_ok() {
