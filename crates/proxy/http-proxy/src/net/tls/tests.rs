@@ -126,10 +126,12 @@ async fn the_clients_first_allowed_curve_is_taken_and_needs_no_second_hello() {
             let provider = CryptoProvider { kx_groups: offered.clone(), ..runtime::tls::provider() };
             let config = ClientConfig::builder_with_provider(provider.into()).with_protocol_versions(&[version]);
             let config = config.unwrap().with_root_certificates(roots.clone()).with_no_client_auth();
-            let ((client, ours), wheel) = (pair().await, wheel());
+            let (client, ours) = pair().await;
+            let wheel = wheel();
             let connecting = TlsConnector::from(Arc::new(config)).connect(ServerName::try_from(NAME).unwrap(), client);
             let (client, ours) = tokio::join!(connecting, acceptor.accept(ours, &wheel, |_| Poll::Pending));
-            let (_client, ours) = (client.unwrap(), ours.unwrap());
+            client.unwrap();
+            let ours = ours.unwrap();
             let session = ours.get_ref().1;
             assert_eq!(session.negotiated_key_exchange_group().unwrap().name(), taken.name(), "{offered:?}");
             if offered[0].name() == taken.name() {
