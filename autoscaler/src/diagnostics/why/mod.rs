@@ -35,8 +35,10 @@ use backlog::BacklogReport;
 use model::moment::Moment;
 pub(crate) use near::similar_names;
 use serde::{Deserialize, Serialize};
-pub use settings::OF_TRIGGERS;
 use std::sync::Arc;
+
+/// The place of the settings that come with a service's triggers.
+pub const OF_TRIGGERS: &str = "the ScaledService or the --triggers file";
 
 /// Maximum revisions explained for one service.
 pub(crate) const REVISIONS_MAX: usize = 16;

@@ -3,7 +3,7 @@
 //! A limit on the request load or a scale bound is a [`LimitKind`]. A limit that comes from the signals is a [`Rule`].
 //! The doze and the learned capacity are neither, and are known only by their names.
 
-use super::{Limit, Setting};
+use super::{Limit, OF_TRIGGERS, Setting};
 use crate::diagnostics::status::LimitStatus;
 use crate::diagnostics::text::{self, knative_name};
 use model::service::ServiceSpec;
@@ -11,9 +11,6 @@ use model::settings as table;
 use policy::hpa::{Policy, PolicyKind, Select, Settings};
 use policy::scaling::limit::LimitKind;
 use policy::signal::{Rule, SignalSpec};
-
-/// The place of the settings that come with a service's triggers.
-pub const OF_TRIGGERS: &str = "the ScaledService or the --triggers file";
 
 /// Adds a description and the responsible setting to a limit that applied.
 pub(super) fn describe_limit(applied: LimitStatus, spec: &ServiceSpec, signals: Option<&SignalSpec>) -> Limit {
