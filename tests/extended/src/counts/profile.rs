@@ -3,6 +3,9 @@
 use std::collections::{HashMap, HashSet};
 
 const LINE_BYTES: u64 = 64;
+/// Functions are aligned to 16 bytes, so any edit may shift the hot ones by one of these. That alone moves a small count
+/// by 6 %, so the count is the mean over all of them.
+const SHIFTS: [u64; 4] = [0, 16, 32, 48];
 
 /// What one request takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,8 +32,12 @@ impl Counts {
             follows_call = line.starts_with("calls=");
         }
         runs.retain(|_, count| *count > requests / 2);
-        let lines: HashSet<_> = runs.into_keys().map(|(object, address)| (object, address / LINE_BYTES)).collect();
-        Some(Counts { instructions: total / requests, lines: lines.len() as u64 })
+        let lines_at = |shift| {
+            let lines = runs.keys().map(|(object, address)| (object, (address + shift) / LINE_BYTES));
+            lines.collect::<HashSet<_>>().len()
+        };
+        let lines = SHIFTS.into_iter().map(lines_at).sum::<usize>().div_ceil(SHIFTS.len());
+        Some(Counts { instructions: total / requests, lines: lines as u64 })
     }
 }
 
@@ -46,9 +53,17 @@ mod tests {
 
     #[test]
     fn a_line_counts_once_if_its_own_code_runs_for_most_requests() {
-        let profile = "ob=proxy\nfn=a\n0x1000 0 10\n0x103f 0 10\n0x1040 0 5\n0x2000 0 1\ncalls=1 0x40 0\n0x2000 0 900\n\
+        let profile = "ob=proxy\nfn=a\n0x1000 0 10\n0x100f 0 10\n0x1040 0 5\n0x2000 0 1\ncalls=1 0x40 0\n0x2000 0 900\n\
             fn=b\n0x3000 0 3\nfn=b'2\n0x3000 0 3\nob=libc\n0x1000 0 10\n\ntotals: 420\n";
         assert_eq!(Counts::of(profile, 10), Some(Counts { instructions: 42, lines: 3 }));
         assert_eq!(Counts::of("0x1000 0 10", 10), None);
+    }
+
+    #[test]
+    fn the_same_code_has_the_same_count_wherever_it_is_linked() {
+        for start in (0x1000..0x1100).step_by(16) {
+            let code = String::from_iter([0, 40, 400, 440].map(|offset| format!("{:#x} 0 1\n", start + offset)));
+            assert_eq!(Counts::of(&format!("{code}totals: 4"), 1).unwrap().lines, 3, "at {start:#x}");
+        }
     }
 }
