@@ -13,7 +13,7 @@ patches:
         template:
           spec:
             containers:
-              - {name: activator, image: "localhost/zeroscale/activator:0.7.0"}
+              - {name: activator, image: "localhost/zeroscale/activator:0.8.0"}
   - patch: |-
       apiVersion: apps/v1
       kind: Deployment
@@ -22,12 +22,12 @@ patches:
         template:
           spec:
             containers:
-              - {name: autoscaler, image: "localhost/zeroscale/autoscaler:0.7.0"}
+              - {name: autoscaler, image: "localhost/zeroscale/autoscaler:0.8.0"}
   - patch: |-
       apiVersion: v1
       kind: ConfigMap
       metadata: {name: config-deployment, namespace: knative-serving}
       data:
-        queue-sidecar-image: localhost/zeroscale/queue-proxy:0.7.0
+        queue-sidecar-image: localhost/zeroscale/queue-proxy:0.8.0
         # Turns on announced readiness. Keep any audiences that you list already.
         queue-sidecar-token-audiences: zeroscale.dev

@@ -7,10 +7,10 @@ metadata:
 spec:
   registry:
     override:
-      activator/activator: localhost/zeroscale/activator:0.7.0
-      autoscaler/autoscaler: localhost/zeroscale/autoscaler:0.7.0
+      activator/activator: localhost/zeroscale/activator:0.8.0
+      autoscaler/autoscaler: localhost/zeroscale/autoscaler:0.8.0
   config:
     deployment:
-      queue-sidecar-image: localhost/zeroscale/queue-proxy:0.7.0
+      queue-sidecar-image: localhost/zeroscale/queue-proxy:0.8.0
       # Turns on announced readiness. Keep any audiences that you list already.
       queue-sidecar-token-audiences: zeroscale.dev

@@ -9,8 +9,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: zeroscale-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: zeroscale-0.8.0
 value: 1000000
 description: Every scaled service depends on these pods, so its own must not preempt them.
 
@@ -27,8 +27,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: zeroscale-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: zeroscale-0.8.0
 spec:
   podSelector:
     matchLabels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: activator}
@@ -50,8 +50,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: zeroscale-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: zeroscale-0.8.0
 spec:
   podSelector:
     matchLabels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: activator}
@@ -78,8 +78,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: zeroscale-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: zeroscale-0.8.0
 spec:
   podSelector:
     matchLabels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: autoscaler}
@@ -104,8 +104,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: zeroscale-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: zeroscale-0.8.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -123,8 +123,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: zeroscale-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: zeroscale-0.8.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -142,8 +142,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: zeroscale-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: zeroscale-0.8.0
 ---
 # Source: zeroscale/templates/components.yaml
 apiVersion: v1
@@ -156,8 +156,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: zeroscale-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: zeroscale-0.8.0
 ---
 # Source: zeroscale/templates/webhook.yaml
 # The autoscalers fill in this Secret and the caBundles below, and rotate them.
@@ -171,8 +171,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: zeroscale-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: zeroscale-0.8.0
 ---
 # Source: zeroscale/templates/crd.yaml
 # 
@@ -186,8 +186,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: zeroscale-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: zeroscale-0.8.0
   annotations:
     helm.sh/resource-policy: keep
   name: scaledservices.zeroscale.dev
@@ -1522,8 +1522,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: zeroscale-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: zeroscale-0.8.0
 rules:
   - {apiGroups: [""], resources: [secrets, configmaps], verbs: [get]}
   - {apiGroups: [keda.sh], resources: [triggerauthentications], verbs: [get]}
@@ -1541,8 +1541,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: zeroscale-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: zeroscale-0.8.0
 rules:
   - {apiGroups: [zeroscale.dev], resources: [scaledservices], verbs: [list, watch]}
   - {apiGroups: [""], resources: [pods], verbs: [list, watch]}
@@ -1558,8 +1558,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: zeroscale-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: zeroscale-0.8.0
 rules:
   - {apiGroups: [zeroscale.dev], resources: [scaledservices], verbs: [list, watch]}
   - {apiGroups: [""], resources: [pods], verbs: [list, watch]}
@@ -1620,8 +1620,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: zeroscale-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: zeroscale-0.8.0
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
 rules:
   - {apiGroups: [zeroscale.dev], resources: [scaledservices], verbs: [create, update, patch, delete, deletecollection]}
@@ -1636,8 +1636,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: zeroscale-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: zeroscale-0.8.0
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
   - {apiGroups: [zeroscale.dev], resources: [scaledservices], verbs: [get, list, watch]}
@@ -1653,8 +1653,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: zeroscale-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: zeroscale-0.8.0
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: zeroscale-activator}
 subjects:
   - {kind: ServiceAccount, name: zeroscale-activator, namespace: "zeroscale-system"}
@@ -1669,8 +1669,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: zeroscale-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: zeroscale-0.8.0
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: zeroscale-autoscaler}
 subjects:
   - {kind: ServiceAccount, name: zeroscale-autoscaler, namespace: "zeroscale-system"}
@@ -1686,8 +1686,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: zeroscale-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: zeroscale-0.8.0
 rules:
   - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create]}
   - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [zeroscale-autoscaler], verbs: [get, update]}
@@ -1707,8 +1707,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: zeroscale-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: zeroscale-0.8.0
 rules:
   # Our own addresses, which routes must not lead to.
   - {apiGroups: [""], resources: [services], verbs: [list, watch]}
@@ -1725,8 +1725,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: zeroscale-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: zeroscale-0.8.0
 rules:
   - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [zeroscale-autoscaler], verbs: [get]}
   - {apiGroups: [""], resources: [pods/portforward], verbs: [get, create]}
@@ -1743,8 +1743,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: zeroscale-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: zeroscale-0.8.0
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: zeroscale-activator}
 subjects:
   - {kind: ServiceAccount, name: zeroscale-activator, namespace: "zeroscale-system"}
@@ -1760,8 +1760,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: zeroscale-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: zeroscale-0.8.0
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: zeroscale-autoscaler}
 subjects:
   - {kind: ServiceAccount, name: zeroscale-autoscaler, namespace: "zeroscale-system"}
@@ -1778,8 +1778,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: zeroscale-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: zeroscale-0.8.0
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -1800,8 +1800,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: zeroscale-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: zeroscale-0.8.0
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -1821,8 +1821,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: zeroscale-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: zeroscale-0.8.0
 spec:
   type: ClusterIP
   selector: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: autoscaler}
@@ -1840,8 +1840,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: zeroscale-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: zeroscale-0.8.0
 spec:
   replicas: 2
   strategy:
@@ -1855,8 +1855,8 @@ spec:
         app.kubernetes.io/instance: zeroscale
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: zeroscale
-        app.kubernetes.io/version: 0.7.0
-        helm.sh/chart: zeroscale-0.7.0
+        app.kubernetes.io/version: 0.8.0
+        helm.sh/chart: zeroscale-0.8.0
         zeroscale.dev/service-ports: closed
       annotations:
         kubectl.kubernetes.io/default-container: activator
@@ -1885,7 +1885,7 @@ spec:
       containers:
         # Holds the listening sockets, so that a crash refuses no connection.
         - name: socket-keeper
-          image: "localhost/zeroscale/activator:0.7.0"
+          image: "localhost/zeroscale/activator:0.8.0"
           imagePullPolicy: IfNotPresent
           securityContext: {"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true}
           args: [--keep-sockets]
@@ -1893,7 +1893,7 @@ spec:
             requests: {cpu: 1m, memory: 8Mi}
             limits: {memory: 1Gi}
         - name: activator
-          image: "localhost/zeroscale/activator:0.7.0"
+          image: "localhost/zeroscale/activator:0.8.0"
           imagePullPolicy: IfNotPresent
           securityContext: {"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true}
           env:
@@ -1941,8 +1941,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: zeroscale-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: zeroscale-0.8.0
 spec:
   replicas: 2
   strategy:
@@ -1956,8 +1956,8 @@ spec:
         app.kubernetes.io/instance: zeroscale
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: zeroscale
-        app.kubernetes.io/version: 0.7.0
-        helm.sh/chart: zeroscale-0.7.0
+        app.kubernetes.io/version: 0.8.0
+        helm.sh/chart: zeroscale-0.8.0
       annotations:
         kubectl.kubernetes.io/default-container: autoscaler
         prometheus.io/port: "9090"
@@ -1981,7 +1981,7 @@ spec:
         - {key: node.kubernetes.io/not-ready, operator: Exists, effect: NoExecute, tolerationSeconds: 30}
       containers:
         - name: autoscaler
-          image: "localhost/zeroscale/autoscaler:0.7.0"
+          image: "localhost/zeroscale/autoscaler:0.8.0"
           imagePullPolicy: IfNotPresent
           securityContext: {"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true}
           env:
@@ -1990,7 +1990,7 @@ spec:
             - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
             - {name: SYSTEM_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
             - {name: "ZEROSCALE_DEFAULT_CALLERS", value: "[]"}
-            - {name: "ZEROSCALE_INJECTOR", value: "{\"announce\":true,\"clusterDomain\":\"cluster.local\",\"env\":{},\"image\":\"localhost/zeroscale/queue-proxy:0.7.0\",\"imagePullPolicy\":\"IfNotPresent\",\"namespace\":\"zeroscale-system\",\"resources\":{\"limits\":{\"memory\":\"256Mi\"},\"requests\":{\"cpu\":\"10m\",\"memory\":\"16Mi\"}},\"trustedRanges\":[\"10.0.0.0/8\",\"172.16.0.0/12\",\"192.168.0.0/16\",\"100.64.0.0/10\",\"fc00::/7\"]}"}
+            - {name: "ZEROSCALE_INJECTOR", value: "{\"announce\":true,\"clusterDomain\":\"cluster.local\",\"env\":{},\"image\":\"localhost/zeroscale/queue-proxy:0.8.0\",\"imagePullPolicy\":\"IfNotPresent\",\"namespace\":\"zeroscale-system\",\"resources\":{\"limits\":{\"memory\":\"256Mi\"},\"requests\":{\"cpu\":\"10m\",\"memory\":\"16Mi\"}},\"trustedRanges\":[\"10.0.0.0/8\",\"172.16.0.0/12\",\"192.168.0.0/16\",\"100.64.0.0/10\",\"fc00::/7\"]}"}
             - {name: "ZEROSCALE_LEADER_LEASE_DURATION", value: "15s"}
             - {name: "ZEROSCALE_LEADER_RENEW_DEADLINE", value: "10s"}
             - {name: "ZEROSCALE_LEADER_RETRY_PERIOD", value: "2s"}
@@ -2025,8 +2025,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: zeroscale-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: zeroscale-0.8.0
   annotations:
     # AKS would rewrite the namespaceSelectors, and each upgrade with Helm 4 would conflict with that.
     admissions.enforcer/disabled: "true"
@@ -2146,8 +2146,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: zeroscale-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: zeroscale-0.8.0
 spec:
   failurePolicy: Fail
   matchConditions:
@@ -2257,8 +2257,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: zeroscale-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: zeroscale-0.8.0
 spec:
   policyName: zeroscale-autoscaler
   validationActions: [Deny]

@@ -11,7 +11,7 @@ services:
     restart: unless-stopped
 
   zeroscale:
-    image: localhost/zeroscale/zeroscale:0.7.0
+    image: localhost/zeroscale/zeroscale:0.8.0
     command: [up, --compose, vault, --listen, ":8080", --trusted-proxies, 172.30.7.0/24]
     environment: {ZEROSCALE_STATE_DIR: /state}
     # The engine's socket belongs to root.

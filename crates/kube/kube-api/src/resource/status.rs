@@ -41,7 +41,7 @@ pub struct Status {
     /// Always pod. Without it, a rollback would make loopback the default of spec.appAddress.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub app_address: Option<AppAddress>,
-    /// The edition of the spec's defaults. An object with less than 3 is from before release 0.8, and not migrated yet.
+    /// The edition of the spec's defaults. The controller migrates an object that has less than 3.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub defaults: Option<i64>,
     /// The Service's selector, if it picks only some of the workload's pods.
