@@ -1196,8 +1196,8 @@ spec:
                 type: array
               defaults:
                 description: >-
-                  The edition of the spec's defaults. An object with less than 3 is from before
-                  release 0.8, and not migrated yet.
+                  The edition of the spec's defaults. The controller migrates an object that has
+                  less than 3.
                 format: int64
                 nullable: true
                 type: integer
