@@ -1,8 +1,10 @@
 //! A connection's socket: plain, or under TLS.
 
+mod records;
+
 use crate::admission::memory;
 use bytes::BufMut;
-use rustix::net::{RecvFlags, SendFlags, Shutdown};
+use rustix::net::{RecvFlags, SendAncillaryBuffer, SendFlags, Shutdown};
 use std::io::{self, IoSlice};
 use std::os::fd::AsFd;
 use std::pin::Pin;
@@ -71,6 +73,28 @@ impl Socket {
         Some(read)
     }
 
+    /// Reads once through `buffer`, and passes all the plaintext to `take`. Ready with false at the end of the input.
+    pub(crate) fn poll_read_pieces(
+        &mut self,
+        cx: &mut Context<'_>,
+        buffer: &mut [u8],
+        mut take: impl FnMut(&[u8]),
+    ) -> Poll<io::Result<bool>> {
+        let mut space = ReadBuf::new(buffer);
+        if !self.has_decrypted()
+            && let Socket::Tls(stream) = self
+            && let TlsStream::Server(stream) = &mut **stream
+        {
+            return records::poll_read(stream, cx, &mut space, take);
+        }
+        ready!(Pin::new(self).poll_read(cx, &mut space))?;
+        let is_open = !space.filled().is_empty();
+        if is_open {
+            take(space.filled());
+        }
+        Poll::Ready(Ok(is_open))
+    }
+
     /// See [`has_unread`].
     pub(crate) fn has_unread(&self) -> bool {
         has_unread(self.tcp())
@@ -130,15 +154,15 @@ fn with_bounded_output(stream: &mut TlsStream<TcpStream>) -> Pin<&mut TlsStream<
 }
 
 /// Tries to write `length` bytes without polling for readiness. `None` if the socket is full;
-/// pending if the task must yield.
+/// pending if the task must yield. Callers use `send` and `sendmsg`, which skip the kernel's file layer.
 fn poll_at_once(
     socket: &TcpStream,
     cx: &mut Context<'_>,
     length: usize,
-    write: impl FnOnce(&TcpStream) -> io::Result<usize>,
+    write: impl FnOnce(SendFlags) -> rustix::io::Result<usize>,
 ) -> Poll<Option<io::Result<usize>>> {
     let turn = ready!(poll_proceed(cx));
-    let written = write(socket);
+    let written = socket.try_io(Interest::WRITABLE, || Ok(write(SendFlags::NOSIGNAL)?));
     match &written {
         Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Poll::Ready(None),
         Ok(count) if *count < length => {
@@ -181,7 +205,7 @@ impl AsyncWrite for Socket {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         match self.get_mut() {
             Socket::Plain(socket) => {
-                match ready!(poll_at_once(socket, cx, buf.len(), |socket| socket.try_write(buf))) {
+                match ready!(poll_at_once(socket, cx, buf.len(), |flags| rustix::net::send(&*socket, buf, flags))) {
                     Some(written) => Poll::Ready(written),
                     None => Pin::new(socket).poll_write(cx, buf),
                 }
@@ -198,7 +222,8 @@ impl AsyncWrite for Socket {
         match self.get_mut() {
             Socket::Plain(socket) => {
                 let length = bufs.iter().map(|buf| buf.len()).sum();
-                match ready!(poll_at_once(socket, cx, length, |socket| socket.try_write_vectored(bufs))) {
+                let send = |flags| rustix::net::sendmsg(&*socket, bufs, &mut SendAncillaryBuffer::default(), flags);
+                match ready!(poll_at_once(socket, cx, length, send)) {
                     Some(written) => Poll::Ready(written),
                     None => Pin::new(socket).poll_write_vectored(cx, bufs),
                 }

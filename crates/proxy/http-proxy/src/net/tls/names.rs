@@ -84,16 +84,17 @@ pub(crate) fn suites(names: &[String], min: Version, max: Version) -> Result<Cho
 /// If a name is unknown, or no supported one remains.
 pub(crate) fn curves(names: &[String]) -> Result<Chosen<&'static dyn SupportedKxGroup>, String> {
     let mut chosen: Chosen<&'static dyn SupportedKxGroup> = Chosen { found: Vec::new(), missing: Vec::new() };
+    let supported = runtime::tls::provider().kx_groups;
     for name in names {
         match CURVES.iter().find(|(known, _)| known == name) {
             Some((_, group)) if chosen.found.iter().any(|found| found.name() == *group) => {}
-            Some((_, group)) => chosen.found.extend(ring::ALL_KX_GROUPS.iter().filter(|known| known.name() == *group)),
+            Some((_, group)) => chosen.found.extend(supported.iter().filter(|known| known.name() == *group)),
             None if CURVES_ELSEWHERE.contains(&name.as_str()) => chosen.missing.push(name.clone()),
             None => return Err(format!("unknown curve `{name}`")),
         }
     }
     if names.is_empty() {
-        chosen.found.extend(ring::ALL_KX_GROUPS);
+        chosen.found = supported;
     } else if chosen.found.is_empty() {
         return Err("none of these curves is supported; use X25519, P-256 or P-384".to_owned());
     }

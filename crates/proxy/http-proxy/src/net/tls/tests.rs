@@ -70,8 +70,8 @@ impl<'a> Wants<'a> {
     }
 }
 
-/// Connects with a client that accepts only the expected certificate, and sends `hi`.
-async fn shake(acceptor: &Acceptor, wants: &Wants<'_>) -> io::Result<(Option<ProtocolVersion>, Option<Vec<u8>>)> {
+/// A client that accepts only the expected certificate.
+fn connector(wants: &Wants<'_>) -> TlsConnector {
     let mut roots = RootCertStore::empty();
     roots.add(wants.shown.clone()).unwrap();
     let mut config = ClientConfig::builder_with_provider(Arc::new(runtime::tls::provider()))
@@ -80,10 +80,14 @@ async fn shake(acceptor: &Acceptor, wants: &Wants<'_>) -> io::Result<(Option<Pro
         .with_root_certificates(roots)
         .with_no_client_auth();
     config.alpn_protocols = wants.alpn.iter().map(|name| name.as_bytes().to_vec()).collect();
+    TlsConnector::from(Arc::new(config))
+}
+
+/// Connects, and sends `hi`.
+async fn shake(acceptor: &Acceptor, wants: &Wants<'_>) -> io::Result<(Option<ProtocolVersion>, Option<Vec<u8>>)> {
     let (client, ours) = pair().await;
-    let connector = TlsConnector::from(Arc::new(config));
     let asked = async {
-        let mut stream = connector.connect(ServerName::try_from(NAME).unwrap(), client).await?;
+        let mut stream = connector(wants).connect(ServerName::try_from(NAME).unwrap(), client).await?;
         stream.write_all(b"hi").await?;
         let mut answer = [0; 2];
         stream.read_exact(&mut answer).await?;
@@ -325,5 +329,55 @@ async fn only_plain_http_to_the_tls_port_gets_an_http_response() {
         assert!(accepted.is_err(), "{said:.20}");
         let expected = "HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n";
         assert_eq!(answer == expected, answered, "{said:.20}: {answer:?}");
+    }
+}
+
+#[tokio::test]
+async fn records_of_any_size_are_read_whole_up_to_each_kind_of_end() {
+    let made = made();
+    let (_folder, settings) = mounted(&made);
+    let (acceptor, wheel) = (Acceptor::new(&settings).unwrap(), wheel());
+    let ends = [None, Some(ErrorKind::UnexpectedEof), Some(ErrorKind::InvalidData)];
+    for (seed, end) in (0..18).zip(ends.into_iter().cycle()) {
+        let mut random = fastrand::Rng::with_seed(seed);
+        let sent = Vec::from_iter((0..random.usize(1..150_000)).map(|index| (index % 251) as u8));
+        let mut buffer = vec![0; random.choice([100, 5000, 1 << 16]).unwrap()];
+        let (client, ours) = pair().await;
+        let sending = async {
+            let name = ServerName::try_from(NAME).unwrap();
+            let mut stream = connector(&Wants::of(&made.der)).connect(name, client).await.unwrap();
+            for piece in sent.chunks(random.choice([50, 3000, 40_000]).unwrap()) {
+                stream.write_all(piece).await.unwrap();
+            }
+            stream.flush().await.unwrap();
+            match end {
+                None => stream.shutdown().await.unwrap(),
+                Some(ErrorKind::UnexpectedEof) => stream.get_mut().0.shutdown().await.unwrap(),
+                Some(_) => {
+                    // The forgery waits for the server's go-ahead, because it also voids what shares its read.
+                    stream.read_u8().await.unwrap();
+                    stream.get_mut().0.write_all(&[&[23, 3, 3, 0, 20][..], &[0; 20]].concat()).await.unwrap();
+                    let alert = stream.read_u8().await.unwrap_err();
+                    assert!(alert.to_string().contains("BadRecordMac"), "{seed}: {alert}");
+                }
+            }
+            stream
+        };
+        let reading = async {
+            let stream = acceptor.accept(ours, &wheel, |_| Poll::Pending).await.unwrap();
+            let mut socket = socket::Socket::Tls(Box::new(stream.into()));
+            let mut received = Vec::<u8>::new();
+            loop {
+                let read = poll_fn(|cx| socket.poll_read_pieces(cx, &mut buffer, |piece| received.extend(piece))).await;
+                if !matches!(read, Ok(true)) {
+                    assert!(received == sent && read.err().map(|error| error.kind()) == end, "{seed}");
+                    return;
+                }
+                if received.len() == sent.len() && end == Some(ErrorKind::InvalidData) {
+                    socket.write_u8(0).await.unwrap();
+                }
+            }
+        };
+        tokio::join!(sending, reading);
     }
 }

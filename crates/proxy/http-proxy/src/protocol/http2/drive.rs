@@ -9,7 +9,7 @@ use std::cell::RefCell;
 use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker, ready};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::AsyncWrite;
 
 /// The size of one read.
 const BUFFER_BYTES: usize = 64 * 1024;
@@ -115,23 +115,17 @@ impl Driver {
             if !self.link.lock().may_read() {
                 return Ok(());
             }
-            let mut space = ReadBuf::new(buffer);
-            let polled = Pin::new(&mut self.socket).poll_read(cx, &mut space);
-            let mut connection = self.link.lock();
-            let ended = match polled {
-                Poll::Pending => return Ok(()),
-                Poll::Ready(Ok(())) if !space.filled().is_empty() => {
-                    connection.receive(space.filled());
-                    None
-                }
-                Poll::Ready(ended) => {
-                    connection.closed();
-                    Some(ended)
-                }
-            };
-            self.wakes.append(&mut connection.wakes);
-            if let Some(ended) = ended {
-                return ended;
+            let polled = self.socket.poll_read_pieces(cx, buffer, |piece| {
+                let mut connection = self.link.lock();
+                connection.receive(piece);
+                self.wakes.append(&mut connection.wakes);
+            });
+            let Poll::Ready(is_open) = polled else { return Ok(()) };
+            if !matches!(is_open, Ok(true)) {
+                let mut connection = self.link.lock();
+                connection.closed();
+                self.wakes.append(&mut connection.wakes);
+                return is_open.map(drop);
             }
         }
         // There may be more; the next turn begins with it.
