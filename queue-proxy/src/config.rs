@@ -53,9 +53,6 @@ pub struct Config {
     /// Whether the sidecar runs as its own program, as in a pod, and not behind an activator in the same process. It
     /// then recognizes the kubelet's probes by their user agent, and warns when the app fails a probe.
     pub(crate) in_pod: bool,
-    /// Knative's full-duplex mode (`ENABLE_HTTP_FULL_DUPLEX`). As in Knative, a connection is then not reused if its
-    /// response ends before the request's body has been read.
-    pub(crate) full_duplex: bool,
     /// The timing of a drain.
     pub drain: Rules,
     /// How long upgraded connections may stay open after a drain's quiet period has ended.
@@ -140,7 +137,6 @@ impl Config {
             serve: Settings::default(),
             compat: Compat::Better,
             in_pod: false,
-            full_duplex: false,
             drain: Rules::at_once(),
             tunnel_timeout: TUNNEL_TIMEOUT,
             connect_retry: CONNECT_RETRY,

@@ -267,10 +267,7 @@ async fn serve_main(
     worker: Worker,
     shutdown: &Shutdown,
 ) {
-    let mut settings = sidecar.config.serve.clone();
-    if sidecar.config.full_duplex {
-        settings.reuse_after_early_answer = false;
-    }
+    let settings = sidecar.config.serve.clone();
     worker.pool().connect_from(&sidecar.config.app_sources);
     let workers = Workers::only(worker.clone());
 

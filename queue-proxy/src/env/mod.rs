@@ -112,7 +112,8 @@ fn read_config(env: &mut Env, app: SocketAddr, compat: Compat) -> Config {
     let mut config = Config::new(pod, RevisionId::new(namespace, revision), app, Trust::read(env, compat));
     config.compat = compat;
     config.in_pod = true;
-    config.full_duplex = env.flag("ENABLE_HTTP_FULL_DUPLEX");
+    // Full duplex is always on, but Knative refuses an invalid value.
+    env.flag("ENABLE_HTTP_FULL_DUPLEX");
     config.limit_to(read_concurrency(env));
     if let Some(depth) = env.own_form("ZEROSCALE_QUEUE_DEPTH", "number of requests") {
         config.queue_depth = depth;

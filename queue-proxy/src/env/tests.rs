@@ -57,7 +57,7 @@ fn the_stock_environment_is_read() {
     assert_eq!(config.timeouts.upgrade, Some(Duration::from_secs(300)));
     let eager = Probe { check: Check::Tcp(config.app.into()), manner: Manner::Eager { threshold: 1 } };
     assert_eq!(config.readiness.probes, [eager]);
-    assert!(config.in_pod && !config.full_duplex && config.trust == Trust::everybody());
+    assert!(config.in_pod && config.trust == Trust::everybody());
     assert_eq!((config.drain.quiet, config.drain.longest), (Duration::from_secs(30), Some(Duration::from_secs(200))));
     assert_eq!((config.tunnel_timeout, config.connect_retry), (Duration::from_secs(60), Duration::from_secs(3)));
     assert_eq!(ports.address(ports.serving).to_string(), "[::]:8012");
@@ -186,7 +186,7 @@ fn our_own_settings_are_read() {
         ("ZEROSCALE_STATS_ADDR", "[::1]:8080"),
     ];
     let Settings { config, ports, .. } = settings(&ours);
-    assert_eq!((config.container_concurrency, config.queue_depth, config.full_duplex), (3, 30, true));
+    assert_eq!((config.container_concurrency, config.queue_depth), (3, 30));
     assert_eq!((config.app.to_string(), ports.address(1).to_string()), ("127.0.0.8:8080".into(), "127.0.0.9:1".into()));
     assert_eq!((ports.admin, ports.autometric, ports.lease), (0, 1, Some(2)));
     assert_eq!(ports.lease_ip().to_string(), "127.0.0.9");

@@ -61,6 +61,14 @@ impl<'a> Observed<'a> {
         Ok(all["requests"].as_array().into_iter().flatten().map(Part).collect())
     }
 
+    /// The app's requests without the prefaces that ask whether it speaks HTTP/2.
+    ///
+    /// # Errors
+    /// When the case did not ask.
+    pub fn served(&self) -> Result<Vec<Part<'a>>, String> {
+        Ok(self.requests()?.into_iter().filter(|request| request.text("method") != "PRI").collect())
+    }
+
     /// All lines that a stream brought, whatever the row looks for.
     ///
     /// # Errors

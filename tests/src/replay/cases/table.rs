@@ -32,11 +32,13 @@ pub const DIFFERENT_BY_DEFAULT: &[Difference] = &[
     differs("drain-sequence", 5, "a drain announces the close of each connection from its start"),
     differs("drain-extended-by-requests", 3, "a drain announces the close of each connection from its start"),
     differs("drain-probes-do-not-extend", 3, "a drain announces the close of each connection from its start"),
+    differs("hop-by-hop-request", 2, "Trailer is no hop-by-hop header, and reaches the app"),
     differs("h2-connection-header", 0, "the stream is reset, as RFC 9113 requires"),
 ];
 
 /// Details of Knative's Go implementation that neither mode copies.
 pub const NOT_COPIED: &[Difference] = &[
+    differs("early-response-http1-full-duplex", 3, "the connection stays open, as its response has said"),
     differs("profiling-on", 0, "there is no Go profiling port"),
     differs("request-log-bad-template", 2, "the error names requestLogTemplate instead of Go's template"),
     differs("tls-bad-min-version", 1, "invalid variables are reported together, as plain text"),

@@ -188,8 +188,11 @@ pub fn to_app(head: &mut RequestHead, compat: Compat) {
     const HIDDEN: Names = Names::of(&[Name::Offer, Name::AwaitSlot, Name::Secret]).and(REVISION);
     head.restore_host();
     head.is_https = false;
-    // An app that echoes headers would otherwise let a client take a lease.
-    head.remove(if compat == Compat::Better { HIDDEN.with(Name::Lease) } else { HIDDEN });
+    head.remove(match compat {
+        // An app that echoes headers would otherwise let a client take a lease.
+        Compat::Better => HIDDEN.with(Name::Lease),
+        Compat::Strict => HIDDEN.with(Name::Trailer),
+    });
     strip_hop_by_hop(head);
 }
 

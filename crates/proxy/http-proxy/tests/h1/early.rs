@@ -2,32 +2,25 @@
 
 use crate::clock::{TIMEOUT, advance, without_timers};
 use crate::raw::{Ended, Raw};
-use crate::served::{full, server, server_with, settings, streamed, text_of, with_status};
+use crate::served::{full, server, streamed, text_of, with_status};
 use http::{Request, Response};
 use http_body_util::BodyExt;
-use http_proxy::protocol::h1::{Incoming, Settings};
+use http_proxy::protocol::h1::Incoming;
 use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 
 #[tokio::test]
 async fn an_early_answer_is_given_at_once_and_the_connection_goes_on_when_the_rest_has_come() {
-    for reuse_after_early_answer in [true, false] {
-        let settings = Settings { reuse_after_early_answer, ..settings() };
-        let server = server_with(settings, |_| false, |_| async { full("early") }).await;
-        let mut client = Raw::connect(server.address).await;
-        client.say("POST /d HTTP/1.1\r\nHost: h\r\nContent-Length: 10\r\n\r\nabc").await;
-        assert_eq!(client.head().await, "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\n");
-        assert_eq!(client.exactly(5).await, b"early");
-        client.silent(120).await;
-        client.say("defghij").await;
-        if reuse_after_early_answer {
-            client.say("GET / HTTP/1.1\r\nHost: h\r\n\r\n").await;
-            client.head().await;
-            assert_eq!(client.exactly(5).await, b"early");
-        } else {
-            assert_eq!(client.rest_at_once().await, (String::new(), Ended::Closed));
-        }
-    }
+    let server = server(|_| async { full("early") }).await;
+    let mut client = Raw::connect(server.address).await;
+    client.say("POST /d HTTP/1.1\r\nHost: h\r\nContent-Length: 10\r\n\r\nabc").await;
+    assert_eq!(client.head().await, "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\n");
+    assert_eq!(client.exactly(5).await, b"early");
+    client.silent(120).await;
+    client.say("defghij").await;
+    client.say("GET / HTTP/1.1\r\nHost: h\r\n\r\n").await;
+    client.head().await;
+    assert_eq!(client.exactly(5).await, b"early");
 }
 
 #[tokio::test]

@@ -23,7 +23,7 @@ pub(super) const CHECKS: &[Check] = &[
         if seen.mode == Compat::Strict {
             return app_saw_as_recorded(seen);
         }
-        let methods: Vec<&str> = seen.requests()?.iter().map(|request| request.text("method")).collect();
+        let methods: Vec<&str> = seen.served()?.iter().map(|request| request.text("method")).collect();
         holds(methods == ["GET", "GET", "POST"], || format!("the app saw {methods:?}"))
     }),
     check("app-resets-before-response", "it is 502", |seen| bad_gateway(seen, 0)),

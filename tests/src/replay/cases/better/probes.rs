@@ -13,10 +13,9 @@ pub(super) const CHECKS: &[Check] = &[
     }),
     check("probe-h2-detection", "the app is asked in its own version", |seen| {
         ready(seen.answer(0)?)?;
-        let requests = seen.requests()?;
-        let served: Vec<_> = requests.iter().filter(|request| request.text("method") != "PRI").collect();
+        let served = seen.served()?;
         holds(served.len() == 1, || format!("the app saw {} requests", served.len()))?;
-        asked(*served[0])
+        asked(served[0])
     }),
     check("probe-tcp-period-down", "it is 503 at once", |seen| {
         let answer = seen.answer(0)?;

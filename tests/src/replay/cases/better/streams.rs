@@ -22,8 +22,7 @@ pub(super) const CHECKS: &[Check] = &[
         let answer = seen.h2()?;
         answer.status(200)?;
         answer.body("ok")?;
-        let requests = seen.requests()?;
-        let served: Vec<_> = requests.iter().filter(|request| request.text("method") != "PRI").collect();
+        let served = seen.served()?;
         let once = served.len() == 1 && served[0].text("target") == "/x";
         holds(once, || format!("the app saw {} requests", served.len()))
     }),

@@ -170,8 +170,7 @@ async fn after<G>(
     if !complete {
         // Boxed, so that this rare case does not enlarge every request's future.
         if keep_alive && Box::pin(closing::drain(link, conditions.wheel)).await {
-            let reuse = conditions.settings.reuse_after_early_answer;
-            return if reuse { After::Next } else { After::Close(Input::Finished) };
+            return After::Next;
         }
         return After::Close(Input::Expected);
     }

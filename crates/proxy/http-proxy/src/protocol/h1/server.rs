@@ -38,15 +38,12 @@ pub struct Settings {
     pub head_timeout: Duration,
     /// Largest head, in bytes; beyond: 431.
     pub head_bytes_max: usize,
-    /// After an early response, whether to discard the rest of the request and reuse the
-    /// connection. Knative closes it in full-duplex mode.
-    pub reuse_after_early_answer: bool,
 }
 
 impl Default for Settings {
     /// Knative's: 60 s, 1 MiB.
     fn default() -> Settings {
-        Settings { head_timeout: Duration::from_secs(60), head_bytes_max: 1 << 20, reuse_after_early_answer: true }
+        Settings { head_timeout: Duration::from_secs(60), head_bytes_max: 1 << 20 }
     }
 }
 

@@ -44,11 +44,7 @@ pub(super) async fn run<S: PortService>(
     let Port { listener, tls, linger, drain_rules, dismissals, idle_timeout, load_balancers } = port;
     keepalive::on_listener(&listener);
     socket::limit_unsent(&listener);
-    let http1 = h1::Settings {
-        head_timeout: settings.head_timeout,
-        head_bytes_max: settings.head_bytes_max,
-        reuse_after_early_answer: settings.reuse_after_early_answer,
-    };
+    let http1 = h1::Settings { head_timeout: settings.head_timeout, head_bytes_max: settings.head_bytes_max };
     let listener = match listener.into_std().and_then(watched) {
         Ok(listener) => listener,
         Err(error) => return tracing::error!(%error, "a listener cannot be watched"),

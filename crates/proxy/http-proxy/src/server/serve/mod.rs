@@ -31,15 +31,13 @@ pub struct Settings {
     pub head_bytes_max: usize,
     /// Most concurrent streams per HTTP/2 connection.
     pub(crate) h2_streams_max: u32,
-    /// See [`h1::Settings::reuse_after_early_answer`].
-    pub reuse_after_early_answer: bool,
 }
 
 impl Default for Settings {
     /// Knative's: 60 s, 1 MiB, 250 streams.
     fn default() -> Settings {
-        let h1::Settings { head_timeout, head_bytes_max, reuse_after_early_answer } = h1::Settings::default();
-        Settings { head_timeout, head_bytes_max, h2_streams_max: 250, reuse_after_early_answer }
+        let h1::Settings { head_timeout, head_bytes_max } = h1::Settings::default();
+        Settings { head_timeout, head_bytes_max, h2_streams_max: 250 }
     }
 }
 
