@@ -70,6 +70,8 @@ pub(crate) fn check(paths: &[PathBuf], redirects_to_https: bool) -> Option<ExitC
         let of_routes = kube_ingress::check::check(objects, Options { redirects_to_https, ..Options::default() });
         report.text += &of_routes.text;
         report.is_any_refused |= of_routes.is_any_refused;
+    } else {
+        report.text += &kube_ingress::check::without_routes(objects);
     }
     // A closed pipe does not change the verdict.
     let _ = std::io::stdout().write_all(report.text.as_bytes());

@@ -184,6 +184,10 @@ pub(crate) fn check(flags: &UpFlags) -> ExitCode {
         if manifest.mistakes.iter().any(|mistake| mistake.is_error) {
             return Err(Vec::new());
         }
+        for (name, service) in manifest.servers() {
+            warn_of_redirect(name, service, &manifest, &defaults);
+            warn_of_unlisted_proxy(name, service, &flags.instance);
+        }
         let named = Ledger::load(flags.state().as_deref()).with(&manifest, &BTreeSet::new());
         let named = named.and_then(|named| traffic::check_copies(&manifest, named, &defaults));
         Ok((named.map_err(|blame| blame.errors)?, manifest.left_alone))
@@ -219,6 +223,30 @@ fn warn_of_short_wait(service: &str, template: &template::Template, defaults: &D
         report!(
             "{service}: start-timeout ({start}) exceeds wait-limit ({wait}), so the requests of a slow start fail; raise wait-limit"
         );
+    }
+}
+
+/// Names a redirect to HTTPS that the service's guards have not asked for.
+fn warn_of_redirect(name: &str, service: &service::Service, manifest: &Manifest, defaults: &Defaults) {
+    let serves_plain_http = !manifest.listeners.contains_key(&defaults.listen.port())
+        || manifest.listeners.values().any(|listener| listener.certificates.is_none());
+    if serves_plain_http
+        && service.guards.as_ref().is_none_or(|guards| guards.https_redirect.is_none())
+        && let Some(host) = service.hosts.iter().find(|host| manifest.has_certificate(host))
+    {
+        let advice = format!("to serve both, set `https-redirect: false` in {}", service.form.name("guards"));
+        report!("{name}: {host} has a certificate, so plain HTTP is redirected to HTTPS; {advice}");
+    }
+}
+
+/// Other machines reach a service that is published on loopback only through a local proxy.
+fn warn_of_unlisted_proxy(name: &str, service: &service::Service, flags: &InstanceFlags) {
+    let has_list = service.guards.as_ref().is_some_and(|guards| guards.allow.is_some() || guards.deny.is_some());
+    let is_on_loopback = (!service.hosts.is_empty() && flags.listen.ip().is_loopback())
+        || (service.port.is_some() && service.port_ip.is_loopback());
+    if has_list && is_on_loopback && flags.trusted_proxies.is_none() {
+        let advice = "list a proxy in --trusted-proxies, and make it set X-Forwarded-For";
+        report!("{name}: allow and deny refuse an unlisted local proxy, and other local users; {advice}");
     }
 }
 

@@ -76,7 +76,7 @@ pub(super) fn check(
 pub(super) enum Unheeded {
     /// This setting has no other purpose.
     Setting(&'static str),
-    /// A limit or a trigger is useful for one pod too.
+    /// A limit or a trigger is useful for one pod too, and a flag for other services.
     LimitOrTrigger,
 }
 
@@ -91,10 +91,11 @@ pub(super) fn unheeded(
     if !runs_once_by_default(&spec, &given) {
         return None;
     }
-    // A flag is meant for the other services too.
+    // A flag is meant for the other services too, so it is no error.
+    let has_flag = !template.worker && needing_more_pods(&spec, &given).next().is_some();
     given = template.given();
     let setting = resource(template).map(|_| &settings::METRIC).or(needing_more_pods(&spec, &given).next());
-    let has_other = template.concurrency > 0 || triggers.is_some() || spec.scale.metric == Metric::Rps;
+    let has_other = has_flag || template.concurrency > 0 || triggers.is_some() || spec.scale.metric == Metric::Rps;
     setting.map(|setting| Unheeded::Setting(setting.name)).or(has_other.then_some(Unheeded::LimitOrTrigger))
 }
 

@@ -1,7 +1,7 @@
 //! The refusals, warnings and changes that one ScaledService would get.
 
 use super::files::Files;
-use super::{REFUSED, Section, WARNING};
+use super::{ADVICE, REFUSED, Section, WARNING};
 use crate::context::Context;
 use crate::inputs::Inputs;
 use crate::progress::Latest;
@@ -14,7 +14,7 @@ use kube_api::inject::extended_grace_seconds;
 use kube_api::name::{Name, name_of};
 use kube_api::names::{self, INJECT_LABEL, LAST_APPLIED_ANNOTATION, RECORD_ANNOTATION, SELECTOR_ANNOTATION};
 use kube_api::resource::condition::Reason;
-use kube_api::resource::spec::ScaledService;
+use kube_api::resource::spec::{ScaledService, Spec};
 use kube_api::resource::status::Status;
 use kube_api::workload::WorkloadInfo;
 use kube_watch::cluster::scaled::Scaled;
@@ -153,13 +153,22 @@ async fn check(
     let mut lines = Vec::from_iter(warnings.chain(missing_label(context, &inputs)).map(|text| (WARNING, text)));
     let changes = changes(&before, &inputs, &context.latest(&after.name), &resolved);
     lines.extend(changes.into_iter().map(|text| (CHANGE, text)));
-    lines.extend(after.how_to_add_pods().map(|line| ("advice", line)));
+    lines.extend(after.how_to_add_pods().map(|line| (ADVICE, line)));
+    // An HPA's maximum is not the owner's to remove.
+    lines.extend(added_members(&object.spec).and(added_members(&after.spec)).map(|line| (ADVICE, line.to_owned())));
     lines.extend(probe_delay(&inputs));
     lines.insert(
         0,
         ("ok", format!("it {} accepted", if before.status.binding.is_some() { "stays" } else { "would be" })),
     );
     Ok(lines)
+}
+
+/// A `maxScale` of 10 is the usual default, so it may have been copied without a thought of members.
+pub(super) fn added_members(spec: &Spec) -> Option<&'static str> {
+    let may_add = spec.scale_target_ref.is_stateful() && spec.scaling.max_scale == Some(10);
+    (may_add && !spec.is_scaled_by_keda())
+        .then_some("`maxScale: 10` lets load add members to the StatefulSet; remove it to keep their number")
 }
 
 /// Whether new pods get a sidecar, once their namespace has the label.

@@ -9,7 +9,7 @@ use kube::{CustomResourceExt, Resource};
 use kube_api::cache::{Cache, Entry};
 use kube_api::name::Name;
 use kube_api::resource::Labels;
-use kube_api::resource::spec::ScaledService;
+use kube_api::resource::spec::{ScaledService, TargetRef};
 use kube_ingress::objects::NamespaceInfo;
 use kube_watch::cluster::scaled::Scaled;
 use serde::de::DeserializeOwned;
@@ -82,6 +82,17 @@ impl Files {
             replicas,
             selector: selector.to_string(),
         })
+    }
+
+    /// Returns the replicas of a ScaledService's workload, if that is in the files and no HPA there scales it.
+    pub(super) fn fixed_replicas(&self, name: &Name, target: &TargetRef) -> Option<i64> {
+        let wanted = Name::new(name.namespace.clone(), target.name.as_str());
+        let mut named = self.by_name.get(&wanted)?.iter().map(|position| &self.objects[*position].1);
+        let workload = named.find(|object| object["kind"] == target.kind && !is_of_knative(object))?;
+        let has_hpa = self.of_kind("HorizontalPodAutoscaler").any(|(own, hpa)| {
+            own.namespace == name.namespace && hpa["spec"]["scaleTargetRef"]["name"] == target.name.as_str()
+        });
+        (!has_hpa).then(|| workload["spec"]["replicas"].as_i64().unwrap_or(1))
     }
 
     fn of_kind<'a>(&'a self, kind: &'a str) -> impl Iterator<Item = (&'a Name, &'a Value)> {

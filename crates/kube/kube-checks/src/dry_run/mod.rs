@@ -53,6 +53,7 @@ struct Section {
 
 const REFUSED: &str = "refused";
 const WARNING: &str = "warning";
+const ADVICE: &str = "advice";
 
 /// Asks the cluster of the user's kubeconfig.
 pub async fn check(question: Question<'_>) -> Result<Report, String> {

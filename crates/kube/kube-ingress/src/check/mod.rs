@@ -49,7 +49,14 @@ pub fn check(objects: &[Value], options: Options) -> Report {
     nginx::compare(objects, &table, options, &mut findings);
     policies::find(objects, &table, &mut findings);
     findings.of_others.extend(objects.iter().filter_map(misplaced_guards));
+    findings.notes.extend(nginx::unasked_redirects(objects, &table, options));
     findings.into_report(objects)
+}
+
+/// Returns a line for each misplaced guard among objects of which none [gets a verdict](is_judged).
+pub fn without_routes(objects: &[Value]) -> String {
+    let line = |problem: Problem| input::printable(&format!("{}: {}", problem.reason, problem.message)) + "\n";
+    objects.iter().filter_map(misplaced_guards).map(line).collect()
 }
 
 /// Returns what the plain HTTP port would serve for the objects, and its upstreams.
@@ -81,6 +88,11 @@ fn is_ingress(object: &Value) -> bool {
     let kind = kind_of(object);
     let is_in_group = api_version(object).starts_with("networking.k8s.io/");
     kind == "Ingress" || (is_in_group && !KINDS.contains(&kind.strip_suffix("List").unwrap_or(kind)))
+}
+
+fn class_of(ingress: &Value) -> Option<&str> {
+    let annotated = ingress["metadata"]["annotations"][names::CLASS_ANNOTATION].as_str();
+    annotated.or(ingress["spec"]["ingressClassName"].as_str())
 }
 
 fn api_version(object: &Value) -> &str {

@@ -1,12 +1,13 @@
 //! Finds what ingress-nginx does for an Ingress without being asked there: by default, or by its ConfigMap.
 
 use super::report::Findings;
-use super::{is_ingress, kind_of, load, name_of};
+use super::{class_of, is_ingress, kind_of, load, name_of};
 use crate::annotations::reader::{PREFIX, flag};
 use crate::hosts::SecretHosts;
 use crate::id::{Id, Kind};
 use crate::table::Table;
 use crate::{ListenerId, Options, Problem, Reason};
+use kube_api::names::INGRESS_CLASS;
 use routes::Host;
 use routes::guards::HttpsRedirect;
 use serde_json::Value;
@@ -73,6 +74,24 @@ pub(super) fn compare(objects: &[Value], ours: &Table, options: Options, finding
             );
         }
     }
+}
+
+/// Returns a note on the hosts that only the chart's default redirects to HTTPS. It is for the Ingresses of our class,
+/// because ingress-nginx has the same default.
+pub(super) fn unasked_redirects(objects: &[Value], table: &Table, options: Options) -> Option<String> {
+    let own = objects.iter().filter(|object| is_ingress(object) && class_of(object) == Some(INGRESS_CLASS));
+    let ids = Vec::from_iter(own.map(|ingress| Kind::Ingress.id(&name_of(ingress))));
+    if ids.is_empty() || !options.redirects_to_https {
+        return None;
+    }
+    let (sources, _) = load::load(objects, Options { redirects_to_https: false, ..options });
+    let without_default = load::translate(&sources);
+    let [all, asked] = [table, &without_default].map(Redirects::new);
+    let host = ids.iter().find_map(|id| all.hosts_of(id).difference(&asked.hosts_of(id)).next().copied())?;
+    Some(format!(
+        "A host under tls, such as {host}, redirects to HTTPS. If a load balancer ends TLS, list it in the chart value \
+         ingress.trustedProxies. To serve both, set ingress.httpsRedirect=false."
+    ))
 }
 
 fn annotation<'a>(ingress: &'a Value, name: &str) -> Option<&'a str> {

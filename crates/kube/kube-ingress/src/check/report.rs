@@ -1,10 +1,10 @@
 //! Collects the problems of each object, and prints its verdict.
 
-use super::{is_ingress, kind_of, name_of, nginx};
+use super::{class_of, is_ingress, kind_of, name_of, nginx};
 use crate::id::Id;
 use crate::{Problem, Reason};
 use kube_api::name::Name;
-use kube_api::names::{CLASS_ANNOTATION, INGRESS_CLASS};
+use kube_api::names::INGRESS_CLASS;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,6 +39,8 @@ pub(super) struct Findings {
     judged: BTreeMap<(String, Name), Vec<Problem>>,
     /// The problems of the objects that get no verdict.
     pub(super) of_others: Vec<Problem>,
+    /// The lines that change no verdict.
+    pub(super) notes: Vec<String>,
 }
 
 impl Findings {
@@ -99,6 +101,7 @@ impl Findings {
                 "The input seems to be a template. Render it first, as with helm template or envsubst.".to_owned(),
             );
         }
+        lines.extend(self.notes);
         lines.extend(notes_on_classes(objects));
         if objects.iter().any(nginx::shortens_forwarded_for) {
             let difference = "use-forwarded-headers: apps get only the client's address in X-Forwarded-For, \
@@ -112,11 +115,7 @@ impl Findings {
 
 fn notes_on_classes(objects: &[Value]) -> Vec<String> {
     // `None` stands for the Ingresses without a class.
-    let mut classes = BTreeSet::new();
-    for ingress in objects.iter().filter(|object| is_ingress(object)) {
-        let annotated = ingress["metadata"]["annotations"][CLASS_ANNOTATION].as_str();
-        classes.insert(annotated.or(ingress["spec"]["ingressClassName"].as_str()));
-    }
+    let mut classes = BTreeSet::from_iter(objects.iter().filter(|object| is_ingress(object)).map(class_of));
     classes.remove(&Some(INGRESS_CLASS));
 
     let mut notes = Vec::new();
