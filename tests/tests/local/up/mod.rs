@@ -1,5 +1,6 @@
 //! `zeroscale up`, `check` and the commands for daily use.
 
+mod advice;
 mod apps;
 mod busy;
 mod containers;
