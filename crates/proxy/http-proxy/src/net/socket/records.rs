@@ -19,8 +19,8 @@ pub(super) fn poll_read(
     ready!(Pin::new(tcp).poll_read(cx, space))?;
     let decrypted = decrypt(session, space.filled(), take);
     if decrypted.is_err() {
-        // The alert tells the client why.
-        let _ = Pin::new(stream).poll_flush(cx);
+        // Writes the alert that tells the client why. A flush would only repeat the error.
+        let _ = Pin::new(stream).poll_shutdown(cx);
     }
     Poll::Ready(decrypted)
 }
