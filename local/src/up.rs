@@ -165,7 +165,8 @@ impl UpFlags {
 /// Validates as `up` would with the same flags, without opening ports or starting anything.
 pub(crate) fn check(flags: &UpFlags) -> ExitCode {
     let defaults = flags.defaults();
-    let errors = defaults.errors();
+    let mut errors = defaults.errors();
+    Settings::new(&flags.instance, &mut errors);
     if !errors.is_empty() {
         errors.iter().for_each(|error| report!("{error}"));
         return ExitCode::from(crate::EXIT_USAGE);

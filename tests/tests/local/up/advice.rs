@@ -103,3 +103,11 @@ fn check_names_each_step_only_for_a_file_that_needs_it() {
         }
     }
 }
+
+#[test]
+fn flags_that_up_refuses_are_refused() {
+    for flags in ["--trusted-proxies junk", "--workers 0", "--readiness-timeout 0s"] {
+        let (code, output) = check(&app("sleep-after: 1m"), flags);
+        assert!(code == 64 && output.contains(flags.split(' ').next().unwrap()), "{flags}: {code}: {output}");
+    }
+}
