@@ -4,7 +4,7 @@
 //! The longest row waits out a drain of 90 s.
 
 use std::process::Command;
-use tests::replay::cases::table::DIFFERENT_BY_DEFAULT;
+use tests::replay::cases::table::{DIFFERENT_BY_DEFAULT, Difference, NOT_COPIED};
 use tests::support::binaries;
 
 const ROWS: usize = 192;
@@ -24,23 +24,29 @@ fn replay(options: &[&str]) -> String {
     out
 }
 
+/// The differences that name a row of the file. The tables also name rows of `edge-cases`.
+fn in_file(table: &[Difference]) -> Vec<&Difference> {
+    let recorded = std::fs::read_to_string(FILE).unwrap();
+    table.iter().filter(|difference| recorded.contains(&format!("\"{}\"", difference.row))).collect()
+}
+
+fn assert_skips(out: &str, skipped: usize) {
+    assert!(out.ends_with(&format!("\n{} passed, 0 failed, {skipped} skipped\n", ROWS - skipped)), "{out}");
+}
+
 /// A row that records a flaw runs in the default mode, and every other row in strict mode.
 #[test]
 fn every_row_is_as_recorded_or_better() {
-    let out = replay(&[]);
-    assert!(out.ends_with(&format!("\n{ROWS} passed, 0 failed\n")), "{out}");
+    assert_skips(&replay(&[]), in_file(NOT_COPIED).len());
 }
 
 #[test]
 fn the_default_mode_differs_where_that_is_named_and_nowhere_else() {
     let out = replay(&["--mode", "default"]);
-    let recorded = std::fs::read_to_string(FILE).unwrap();
-    let mut named = 0;
-    // The table also names rows of `edge-cases`.
-    for difference in DIFFERENT_BY_DEFAULT.iter().filter(|it| recorded.contains(&format!("\"{}\"", it.row))) {
+    let named = in_file(DIFFERENT_BY_DEFAULT);
+    for difference in &named {
         let line = format!("{}: differs in the default mode: {}", difference.row, difference.reason);
         assert!(out.contains(&line), "{line} is not in\n{out}");
-        named += 1;
     }
-    assert!(out.ends_with(&format!("\n{} passed, 0 failed, {named} skipped\n", ROWS - named)), "{out}");
+    assert_skips(&out, named.len() + in_file(NOT_COPIED).len());
 }
