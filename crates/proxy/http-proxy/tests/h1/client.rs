@@ -213,6 +213,29 @@ async fn a_connection_is_used_again_and_a_dead_one_is_noticed_before_anything_is
     }
 }
 
+#[tokio::test]
+async fn a_server_for_http2_is_recognized_whether_it_greets_before_or_after_the_request() {
+    for (greets_first, body) in [(true, ""), (true, "body"), (false, ""), (false, "body")] {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let socket = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let mut app = Raw::over(listener.accept().await.unwrap().0);
+        let settings = "\0\0\0\x04\0\0\0\0\0";
+        if greets_first {
+            app.say(settings).await;
+            socket.readable().await.unwrap();
+        }
+        let greet = async {
+            if !greets_first {
+                app.until("\r\n\r\n").await;
+                app.say(settings).await;
+            }
+        };
+        let sending = Connection::new(socket).exchange(request("POST", full(body).into_body()), Options::default());
+        let (sent, ()) = tokio::join!(sending, greet);
+        assert!(matches!(sent, Err(SendError::Broken { at: Break::Version, .. })), "{greets_first} {body:?}");
+    }
+}
+
 /// A connection that was reset in a way that the runtime has had no occasion
 /// to notice.
 async fn reset() -> Connection<Out> {

@@ -19,6 +19,7 @@ use crate::protocol::http2;
 use bytes::Bytes;
 use http::{Method, StatusCode};
 use http_body::Body;
+use rustix::net::RecvFlags;
 use std::fmt::Display;
 use std::io;
 use std::task::{Context, Poll, Waker};
@@ -148,12 +149,20 @@ where
     /// Begins a call on a connection that may be stale.
     pub fn begin_if_open(&mut self, head: &RequestHead, body: Unsent<B>, hold: Hold) -> Call<B> {
         // On a new TLS connection, waiting input is a session ticket.
-        if !self.0.socket.is_plaintext() || !self.is_stale() {
+        if !self.0.socket.is_plaintext() || self.has_http2_greeting() || !self.is_stale() {
             return self.begin(head, body, hold);
         }
         self.0.hold = hold;
         let error = SendError::NotSent { unsent: Box::new(body), cause: "the connection is closed".into() };
         Call::of(Progress::Failed(Box::new(error)), head.method.clone())
+    }
+
+    /// True if the server's SETTINGS have overtaken the request. The call then reports the version, and not a close.
+    fn has_http2_greeting(&self) -> bool {
+        let mut start = [0; http2::FRAME_HEAD_BYTES];
+        self.0.socket.has_input()
+            && rustix::net::recv(self.socket(), &mut start, RecvFlags::PEEK)
+                .is_ok_and(|(count, _)| http2::begins_with_settings(&start[..count]))
     }
 
     /// Sends the request, and waits for the head of the final response. `on_interim` gets the others, in order.
