@@ -336,7 +336,8 @@ async fn only_plain_http_to_the_tls_port_gets_an_http_response() {
 async fn records_of_any_size_are_read_whole_up_to_each_kind_of_end() {
     let made = made();
     let (_folder, settings) = mounted(&made);
-    let (acceptor, wheel) = (Acceptor::new(&settings).unwrap(), wheel());
+    let acceptor = Acceptor::new(&settings).unwrap();
+    let wheel = wheel();
     let ends = [None, Some(ErrorKind::UnexpectedEof), Some(ErrorKind::InvalidData)];
     for (seed, end) in (0..18).zip(ends.into_iter().cycle()) {
         let mut random = fastrand::Rng::with_seed(seed);
