@@ -77,7 +77,7 @@ pub(super) enum Unheeded {
     /// This setting has no other purpose.
     Setting(&'static str),
     /// A limit or a trigger is useful for one pod too, and a flag for other services.
-    LimitOrTrigger,
+    UsefulOtherwise,
 }
 
 pub(super) fn unheeded(
@@ -96,7 +96,7 @@ pub(super) fn unheeded(
     given = template.given();
     let setting = resource(template).map(|_| &settings::METRIC).or(needing_more_pods(&spec, &given).next());
     let has_other = has_flag || template.concurrency > 0 || triggers.is_some() || spec.scale.metric == Metric::Rps;
-    setting.map(|setting| Unheeded::Setting(setting.name)).or(has_other.then_some(Unheeded::LimitOrTrigger))
+    setting.map(|setting| Unheeded::Setting(setting.name)).or(has_other.then_some(Unheeded::UsefulOtherwise))
 }
 
 /// The resource that it scales on in place of request load, and the target if it has one.

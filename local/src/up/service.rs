@@ -126,7 +126,7 @@ impl Draft<'_> {
         context.mistakes.extend(revision::unheeded(&template, own.form(), triggers.as_ref(), context.defaults).map(
             |it| match it {
                 Unheeded::Setting(key) => Mistake::error(&own.get(key), format!("has no effect on one copy; {advice}")),
-                Unheeded::LimitOrTrigger => Mistake::doubt(
+                Unheeded::UsefulOtherwise => Mistake::doubt(
                     &written,
                     format!("it runs once, whatever its load; {advice}, or else set that to 1"),
                 ),

@@ -155,6 +155,24 @@ impl Spec {
         (is_unasked || self.scaling.max_scale == Some(1)) && !self.is_scaled_by_keda()
     }
 
+    /// Whether `target` is a StatefulSet to which load adds no pods.
+    pub fn has_fixed_members(&self, target: &TargetRef) -> bool {
+        target.is_stateful() && !self.scaling.sets_scale() && !self.is_scaled_by_keda()
+    }
+
+    /// The line that lets load add pods, if none is added only because the owner has not asked for that.
+    pub fn how_to_add_pods(&self, target: &TargetRef, replicas: i64) -> Option<String> {
+        let pods = replicas.max(self.scaling.min_scale.into());
+        let state = match pods {
+            2.. if self.has_fixed_members(target) => format!("its {pods} members run all or none"),
+            _ if self.scaling.max_scale.is_none() && self.has_one_pod(pods) => "it gets one pod".to_owned(),
+            _ => return None,
+        };
+        // Never 10, which may count as unwritten.
+        let maximum = (pods.max(1) + 4) | 1;
+        Some(format!("{state}; to let load add pods, set `scaling: {{maxScale: {maximum}}}`"))
+    }
+
     /// Whether the owner has allowed several pods on one claim, or leaves their number to KEDA.
     pub fn may_share_claim(&self) -> bool {
         self.acknowledges(SHARED_CLAIM) || self.is_scaled_by_keda()

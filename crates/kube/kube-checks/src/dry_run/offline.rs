@@ -3,6 +3,7 @@
 use super::adoption::added_members;
 use super::files::Files;
 use super::{ADVICE, Report};
+use kube_api::name::Name;
 use kube_api::resource::spec::{ScaledService, Spec};
 use kube_api::resource::{Invalid, Settings};
 use serde_json::{Value, json};
@@ -20,8 +21,7 @@ pub fn check(objects: &[Value]) -> Report {
         let (verdict, advice) = match service.and_then(|service| validate(&service).map(|()| service.spec)) {
             Ok(spec) => (
                 "its fields are valid; --kube also checks its workload, its Service and its triggers".to_owned(),
-                added_members(&spec)
-                    .or_else(|| how_to_add_pods(&spec, files.fixed_replicas(name, &spec.scale_target_ref)?)),
+                advice(&files, name, &spec),
             ),
             Err(error) => {
                 report.is_any_refused = true;
@@ -35,16 +35,9 @@ pub fn check(objects: &[Value]) -> Report {
     report
 }
 
-/// `replicas` are those of the workload's manifest.
-fn how_to_add_pods(spec: &Spec, replicas: i64) -> Option<&'static str> {
-    if spec.scaling.sets_scale() || spec.is_scaled_by_keda() {
-        return None;
-    }
-    if spec.scale_target_ref.is_stateful() && replicas > 1 {
-        return Some("its members run all or none; to let load add pods, set scaling.maxScale");
-    }
-    spec.has_one_pod(replicas)
-        .then_some("with these replicas it gets one pod; to let load add pods, set `scaling: {maxScale: 5}`")
+fn advice(files: &Files, name: &Name, spec: &Spec) -> Option<String> {
+    let target = &spec.scale_target_ref;
+    added_members(spec).map(str::to_owned).or_else(|| spec.how_to_add_pods(target, files.fixed_replicas(name, target)?))
 }
 
 fn validate(service: &ScaledService) -> Result<(), String> {

@@ -180,8 +180,7 @@ impl Scaled {
 
     /// Whether it is a StatefulSet to which load adds no pods.
     pub fn has_fixed_members(&self) -> bool {
-        let is_stateful = self.status.binding.as_ref().is_some_and(|binding| binding.target.is_stateful());
-        is_stateful && !self.spec.scaling.sets_scale() && !self.spec.is_scaled_by_keda()
+        self.status.binding.as_ref().is_some_and(|binding| self.spec.has_fixed_members(&binding.target))
     }
 
     /// Such a workload's manifest is likely to say `replicas: 0`.
@@ -189,22 +188,15 @@ impl Scaled {
         self.status.binding.as_ref().is_some_and(|binding| binding.original_replicas == 0)
     }
 
-    /// The line that lets load add pods, if none is added only because the owner has not asked for that.
+    /// See [`Spec::how_to_add_pods`].
     pub fn how_to_add_pods(&self) -> Option<String> {
         let binding = self.status.binding.as_ref()?;
-        let pods = self.status.members.unwrap_or(binding.original_replicas).max(self.spec.scaling.min_scale.into());
-        let state = match pods {
-            2.. if self.has_fixed_members() => format!("its {pods} members run all or none"),
-            _ if self.spec.scaling.max_scale.is_none() && self.spec.has_one_pod(pods) => "it gets one pod".to_owned(),
-            _ => return None,
-        };
-        // Never 10, which may count as unwritten.
-        let maximum = (pods.max(1) + 4) | 1;
+        let replicas = self.status.members.unwrap_or(binding.original_replicas);
+        let line = self.spec.how_to_add_pods(&binding.target, replicas)?;
         let claim = self.status.shared_claim.as_ref().map(|claim| {
             format!(", and {} if they can share the claim {claim}", self.spec.acknowledging(SHARED_CLAIM))
         });
-        let claim = claim.unwrap_or_default();
-        Some(format!("{state}; to let load add pods, set `scaling: {{maxScale: {maximum}}}`{claim}"))
+        Some(line + &claim.unwrap_or_default())
     }
 
     /// Why none of these pods is ready, or `None` while one may still become so.
