@@ -109,13 +109,13 @@ const FLAGS: &[Flag] = &[
         "websocket-listen",
         "ADDR",
         WEBSOCKET,
-        "Address for WebSocket stats and kubelet probes [default: [::]:8080]",
+        "Address for WebSocket stats and kubelet probes [default: 8080 at the IP of --bind]",
     ),
     Flag::new(
         "admin-listen",
         "ADDR",
         ADMIN,
-        "Address for health, metrics, status, why and record [default: [::]:9090]",
+        "Address for health, metrics, status, why and record [default: 9090 at the IP of --bind]",
     ),
     Flag::new(
         "diagnostics-listen",
