@@ -172,7 +172,6 @@ fn a_time_limit_of_zero_is_none_and_in_strict_mode_ends_each_request() {
 fn our_own_settings_are_read() {
     let ours = [
         ("CONTAINER_CONCURRENCY", "3"),
-        ("ENABLE_HTTP_FULL_DUPLEX", "T"),
         ("ZEROSCALE_BIND", "127.0.0.9"),
         ("ZEROSCALE_APP_ADDR", "127.0.0.8"),
         ("ZEROSCALE_ADMIN_PORT", "0"),
