@@ -105,7 +105,7 @@ async fn ollama_streams_at_the_first_request_and_accepts_its_published_name() {
         return;
     }
     let apps = block("yaml", "ollama serve") + &block("yaml", "rewrite:");
-    let (file, instance) = up_as_written(&apps, &[]).await;
+    let (file, instance) = up_as_written(&apps, &["--listen", ":8080"]).await;
     let script = block("bash", "ollama create");
     assert_eq!(run(&file, &script).trim(), REPLY);
     output(&instance, "sleep ollama").await;
