@@ -73,7 +73,11 @@ fn peak(ns: &Namespace, is_over: &AtomicBool) -> usize {
     while !is_over.load(Relaxed) {
         let pods = ns.pods("web");
         let running = pods.iter().filter(|pod| !matches!(text(&pod["status"]["phase"]), "Succeeded" | "Failed"));
-        peak = peak.max(running.count());
+        let running = Vec::from_iter(running.map(|pod| (name(pod), pod["metadata"]["deletionTimestamp"].as_str())));
+        if running.len() > peak.max(1) {
+            println!("{} has these pods, with their deadlines: {running:?}", ns.0);
+        }
+        peak = peak.max(running.len());
         std::thread::sleep(Duration::from_millis(300));
     }
     peak
