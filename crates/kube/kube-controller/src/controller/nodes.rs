@@ -21,18 +21,16 @@ fn obstacle(inputs: &Inputs<'_>, Stranded { pod, cause }: &Stranded) -> Option<&
             "it is replaced only when the node returns, is deleted, or gets the taint node.kubernetes.io/out-of-service",
         );
     }
+    if *cause == Cause::CutOff && !inputs.pods.all.iter().any(|pod| pod.is_serving()) {
+        return Some("it still reports, and gets requests");
+    }
     if pod.started.is_some() && one_copy::forbids_spare(inputs) {
         return Some("it may still run, and the app runs once, so it stays until Kubernetes evicts it");
     }
     if pod.stays_on_node {
         return Some("its tolerations keep it there");
     }
-    let has_serving_pod = inputs.pods.all.iter().any(|pod| pod.is_serving());
-    match cause {
-        Cause::Outage => Some("so are most nodes, so no pod is replaced"),
-        Cause::CutOff if !has_serving_pod => Some("it still reports, and gets requests"),
-        _ => None,
-    }
+    (*cause == Cause::Outage).then_some("so are most nodes, so no pod is replaced")
 }
 
 /// Deletes the pods that can be replaced.

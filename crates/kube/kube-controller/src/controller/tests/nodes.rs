@@ -118,11 +118,15 @@ fn a_pod_on_a_lost_node_is_replaced_or_the_status_says_what_it_waits_for() {
         ("cut off beside another", beside_another, "0: replicas 2, 2: -pod web-0"),
     ]);
     let owner = json!({"metadata": {"ownerReferences": [{"kind": "StatefulSet", "name": "web", "controller": true}]}});
+    let started = json!({"status": {"startTime": "1970-01-01T00:00:10Z"}});
+    let running_once = |cause| lost(started.clone(), cause).spec(json!({"scaling": {"maxScale": 1}}));
     for (model, waits_for) in [
         (lost(owner, Cause::Unreachable), "out-of-service"),
         (lost(json!({"spec": {"tolerations": [{"operator": "Exists"}]}}), Cause::Unreachable), "tolerations"),
         (lost(json!({}), Cause::Outage), "most nodes"),
         (lost(json!({}), Cause::CutOff), "still reports"),
+        (running_once(Cause::CutOff), "still reports"),
+        (running_once(Cause::Unreachable), "runs once"),
     ] {
         let model = model.run(20);
         let (reason, message) = model.condition("Active");
