@@ -10,6 +10,7 @@ use crate::instance::flags::InstanceFlags;
 use input::printable;
 use std::collections::BTreeSet;
 use std::io::Write;
+use std::net::IpAddr;
 use std::process::ExitCode;
 
 /// Validates as `up` would with the same flags, without opening ports or starting anything.
@@ -91,8 +92,9 @@ fn warn_of_redirect(name: &str, service: &service::Service, manifest: &Manifest,
 /// Other machines reach a service that is published on loopback only through a local proxy.
 fn warn_of_unlisted_proxy(name: &str, service: &service::Service, flags: &InstanceFlags) {
     let has_list = service.guards.as_ref().is_some_and(|guards| guards.allow.is_some() || guards.deny.is_some());
-    let is_on_loopback = (!service.hosts.is_empty() && flags.listen.ip().is_loopback())
-        || (service.port.is_some() && service.port_ip.is_loopback());
+    let by_host = (!service.hosts.is_empty()).then(|| flags.listen.ip());
+    let published = Vec::from_iter(by_host.into_iter().chain(service.port.as_ref().map(|_| service.port_ip)));
+    let is_on_loopback = !published.is_empty() && published.iter().all(IpAddr::is_loopback);
     if has_list && is_on_loopback && flags.trusted_proxies.is_none() {
         let advice = "list a proxy in --trusted-proxies, and make it set X-Forwarded-For";
         report!("{name}: allow and deny refuse an unlisted local proxy, and other local users; {advice}");

@@ -67,7 +67,12 @@ fn check_names_each_step_only_for_a_file_that_needs_it() {
             "list a proxy in --trusted-proxies",
             0,
             (listed(), ""),
-            vec![(listed(), "--trusted-proxies 127.0.0.1"), (listed(), "--listen :8080"), (app("hosts: a.test"), "")],
+            vec![
+                (listed(), "--trusted-proxies 127.0.0.1"),
+                (listed(), "--listen :8080"),
+                (listed().replace("hosts:", "port: 8081, hosts:"), "--listen :8080"),
+                (app("hosts: a.test"), ""),
+            ],
         ),
         (
             "set `https-redirect: false` in guards",
