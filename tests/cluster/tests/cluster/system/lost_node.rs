@@ -109,8 +109,10 @@ fn the_node_of_an_only_pod_is_lost_on_several_nodes() {
     ns.start_plain(App::new("plain"));
     let mut stateful = awake("stateful").scaled(json!({"scaleTargetRef": {"kind": "StatefulSet"}}));
     stateful.workload["kind"] = "StatefulSet".into();
-    let direct = awake("direct").scaled(json!({"scaling": {"targetBurstCapacity": 0}}));
-    [awake("web"), direct, stateful].iter().for_each(|app| ns.deploy(app));
+    // The pod of an app that runs once is not replaced while it may still run.
+    let replaceable = |name| awake(name).scaled(json!({"scaling": {"maxScale": 2}}));
+    let direct = replaceable("direct").scaled(json!({"scaling": {"targetBurstCapacity": 0}}));
+    [replaceable("web"), direct, stateful].iter().for_each(|app| ns.deploy(app));
     ["web", "direct", "stateful"].iter().for_each(|app| _ = ns.until_pods(app, 1));
     sh("kubectl uncordon n1 n2");
     let (services, mut not_ready) = (["web", "direct", "plain"], 0.0);
