@@ -1,11 +1,11 @@
 apiVersion: gateway.networking.k8s.io/v1
-date: "2027-01-04T20:29:19Z"
+date: "2027-01-09T01:48:08Z"
 gatewayAPIChannel: standard
-gatewayAPIVersion: v1.6.1
+gatewayAPIVersion: v1.6.3
 implementation:
   organization: zeroscale
   project: zeroscale
-  version: 0.6.0
+  version: 0.8.0
 kind: ConformanceReport
 mode: default
 profiles:
@@ -13,7 +13,7 @@ profiles:
     result: success
     statistics:
       Failed: 0
-      Passed: 37
+      Passed: 36
       Skipped: 0
   extended:
     result: success
@@ -52,7 +52,7 @@ profiles:
     - GatewayBackendClientCertificate
     - GatewayFrontendClientCertificateValidation
     - GatewayFrontendClientCertificateValidationInsecureFallback
-    - GatewayInfrastructurePropagation
+    - GatewayInfrastructure
     - GatewayStaticAddresses
     - HTTPRouteRequestMirror
     - HTTPRouteRequestMultipleMirrors
@@ -67,7 +67,7 @@ profiles:
     result: success
     statistics:
       Failed: 0
-      Passed: 15
+      Passed: 14
       Skipped: 0
   extended:
     result: success
@@ -84,15 +84,8 @@ profiles:
     - GatewayBackendClientCertificate
     - GatewayFrontendClientCertificateValidation
     - GatewayFrontendClientCertificateValidationInsecureFallback
-    - GatewayInfrastructurePropagation
+    - GatewayInfrastructure
     - GatewayStaticAddresses
     - ListenerSet
   name: GATEWAY-GRPC
   summary: Core tests succeeded. Extended tests succeeded.
-succeededProvisionalTests:
-- GRPCRouteNamedRule
-- GatewayOptionalAddressValue
-- HTTPRoute303Redirect
-- HTTPRoute307Redirect
-- HTTPRoute308Redirect
-- HTTPRouteNamedRule
