@@ -137,7 +137,7 @@ ingress:
   enabled: false
   # New Ingresses without a class get the class zeroscale.
   defaultClass: false
-  # Redirects to HTTPS on every host whose Ingress has a tls section, as ingress-nginx does.
+  # Redirects the hosts of an Ingress with a tls section to HTTPS, if they are listed there or have a certificate.
   httpsRedirect: true
   # Only the namespace of a host's oldest Ingress may have rules for it.
   reserveHosts: false

@@ -7,7 +7,7 @@ use runtime::config::env::Env;
 pub struct Options {
     /// Only the namespace that owns a host may have Ingress rules for it.
     pub reserves_hosts: bool,
-    /// A host with a `tls` section redirects to HTTPS, as in ingress-nginx.
+    /// A host with a `tls` section redirects to HTTPS, if the section lists it or it has a certificate.
     pub redirects_to_https: bool,
 }
 

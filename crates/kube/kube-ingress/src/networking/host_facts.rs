@@ -49,9 +49,18 @@ pub(super) struct Server {
     pub(super) regex_source: Option<Id>,
     pub(super) regex_namespaces: HashSet<Namespace>,
     pub(super) may_be_regex_in_nginx: bool,
-    pub(super) has_tls_section: bool,
+    pub(super) tls: TlsSection,
     /// `None` unless an Ingress has an access check, so that most Ingresses do not depend on each other.
     pub(super) checked: Option<Checked>,
+}
+
+/// What a `tls` section says of a host. Among several Ingresses, the greatest counts.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum TlsSection {
+    #[default]
+    Absent,
+    ForOtherHosts,
+    ListsHost,
 }
 
 /// The paths of a server with an access check.
@@ -63,7 +72,6 @@ pub(super) struct Checked {
     /// The guarded Ingresses that get all paths with a certain start. Two are enough to find one besides any.
     guarded_starts: HashMap<String, Vec<Id>>,
     start_lengths: BTreeSet<usize>,
-    pub(super) is_listed_under_tls: bool,
 }
 
 /// The oldest Ingresses that have one setting for the whole host.
@@ -148,7 +156,7 @@ impl Server {
             // those, so the result errs towards true.
             let mut texts = ingress.paths(host).map(|(text, _)| text).chain(["/"]);
             server.may_be_regex_in_nginx |= texts.any(|text| annotations.asks_for_regex(text));
-            server.has_tls_section |= ingress.has_tls_section();
+            server.tls = server.tls.max(ingress.tls_section(host));
         }
         server
     }
@@ -158,7 +166,6 @@ impl Checked {
     fn new(host: &Host, ingresses: &[&Arc<IngressInfo>]) -> Checked {
         let mut checked = Checked::default();
         for (rank, &ingress) in ingresses.iter().enumerate() {
-            checked.is_listed_under_tls |= ingress.spec.as_ref().is_some_and(|spec| spec.lists_under_tls(host));
             for (text, kind) in ingress.paths(host) {
                 checked.oldest.entry((text.to_owned(), kind)).or_insert_with(|| ingress.clone());
             }

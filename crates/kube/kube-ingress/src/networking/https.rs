@@ -4,6 +4,7 @@
 //! only if its Ingress asks for that or has a login.
 
 use super::IngressInfo;
+use super::host_facts::TlsSection;
 use super::neighbours::Neighbours;
 use crate::annotations::ACME;
 use crate::hosts::covering;
@@ -24,8 +25,14 @@ pub(super) fn set_redirects(
     result: &mut Translation,
 ) {
     let follows_nginx = lookup.sources.options.redirects_to_https;
-    let is_listed_under_tls = neighbours.has_tls();
-    let is_https_host = is_listed_under_tls || (follows_nginx && has_tls_section(own, host, lookup));
+    let tls = if follows_nginx { tls_section(own, host, lookup) } else { TlsSection::Absent };
+    let is_https_host = tls == TlsSection::ListsHost || neighbours.has_tls();
+    let default = match tls {
+        TlsSection::ListsHost => Some(HttpsRedirect::ExceptChallenges),
+        // ingress-nginx makes up a certificate for such a host. Without one, the redirect would break the site.
+        TlsSection::ForOtherHosts => Some(HttpsRedirect::WithCertificate),
+        TlsSection::Absent => None,
+    };
     let no_guards = Guards::default();
     // Equal guards get one `Arc`, so that their rules share the cache of verified passwords.
     let mut last_changed = None::<Arc<Guards>>;
@@ -37,12 +44,12 @@ pub(super) fn set_redirects(
         let redirect = if is_https_host && login_needs_https(guards) {
             Some(HttpsRedirect::Always)
         } else if follows_nginx && !is_fixed {
-            (is_https_host && !is_exempt).then_some(HttpsRedirect::ExceptChallenges)
+            default.filter(|_| !is_exempt)
         } else {
             guards.https_redirect
         };
         // Only guards with basic auth ever have `Never`, so such a rule asks for a password.
-        if is_https_host && redirect == Some(HttpsRedirect::Never) {
+        if (is_https_host || default.is_some()) && redirect == Some(HttpsRedirect::Never) {
             let text = "the redirect to HTTPS is turned off, so the password is also asked for over plain HTTP";
             result.warnings.push(Problem::new(Reason::ClearTextPassword, text));
         }
@@ -65,16 +72,18 @@ fn login_needs_https(guards: &Guards) -> bool {
     by_basic_auth || by_external_auth
 }
 
-/// Whether any Ingress of the host, or of its wildcard, has a `tls` section. The section need not list the host.
-fn has_tls_section(own: &IngressInfo, host: &Host, lookup: &mut Lookup<'_>) -> bool {
+/// Returns what the Ingresses of the host, and of its wildcard, say of it under `tls`.
+fn tls_section(own: &IngressInfo, host: &Host, lookup: &mut Lookup<'_>) -> TlsSection {
     if *host == Host::Any {
-        return false;
+        return TlsSection::Absent;
     }
-    if own.has_tls_section() {
-        return true;
+    let in_own = own.tls_section(host);
+    if in_own == TlsSection::ListsHost {
+        return in_own;
     }
-    covering(host).any(|host| {
+    let in_servers = covering(host).map(|host| {
         lookup.depend_on_ingresses(tls_key(&host));
-        lookup.host(&host, own).server_of(own).has_tls_section
-    })
+        lookup.host(&host, own).server_of(own).tls
+    });
+    in_servers.fold(in_own, TlsSection::max)
 }

@@ -14,7 +14,7 @@ use crate::annotations::Annotations;
 use crate::id::{Id, Kind};
 use crate::sources::{Lookup, influential_key, ingresses_key, tls_key};
 use crate::{ListenerId, Origin, Placement, Problem, TlsHost, Translation, users};
-use host_facts::HostFacts;
+use host_facts::{HostFacts, TlsSection};
 use k8s_openapi::api::networking::v1::{Ingress, IngressSpec};
 use kube::ResourceExt;
 use kube_api::cache::{Entry, Key};
@@ -81,7 +81,7 @@ impl Entry for IngressInfo {
         let mut keys = Vec::new();
         for host in self.spec.iter().flat_map(|spec| spec.hosts()).collect::<BTreeSet<_>>() {
             keys.push(ingresses_key(host));
-            if self.has_tls_section() {
+            if self.tls_section(host) != TlsSection::Absent {
                 keys.push(tls_key(host));
             }
             if is_influential {
@@ -115,8 +115,12 @@ impl IngressInfo {
         self.rules_at(listener, host).next().is_some()
     }
 
-    fn has_tls_section(&self) -> bool {
-        self.spec.as_ref().is_some_and(|spec| !spec.tls.is_empty())
+    fn tls_section(&self, host: &Host) -> TlsSection {
+        match &self.spec {
+            Some(spec) if spec.lists_under_tls(host) => TlsSection::ListsHost,
+            Some(spec) if !spec.tls.is_empty() => TlsSection::ForOtherHosts,
+            _ => TlsSection::Absent,
+        }
     }
 
     pub(super) fn translate(&self, lookup: &mut Lookup<'_>) -> Translation {

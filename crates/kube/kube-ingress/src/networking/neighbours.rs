@@ -1,7 +1,7 @@
 //! A host as one of its Ingresses sees it.
 
 use super::IngressInfo;
-use super::host_facts::{Checked, HostFacts, Server};
+use super::host_facts::{Checked, HostFacts, Server, TlsSection};
 use super::spec::PathType;
 use crate::id::Id;
 use crate::sources::{Lookup, influential_key, ingresses_key};
@@ -75,8 +75,8 @@ impl<'a> Neighbours<'a> {
         self.checked().is_some_and(|checked| checked.is_start_guarded(path, &self.own.id))
     }
 
-    /// Whether an Ingress lists the host under `tls`, with or without a certificate.
+    /// Whether the host has an access check, and an Ingress lists it under `tls`, with or without a certificate.
     pub(super) fn has_tls(&self) -> bool {
-        self.checked().is_some_and(|checked| checked.is_listed_under_tls)
+        self.has_check() && self.server.tls == TlsSection::ListsHost
     }
 }

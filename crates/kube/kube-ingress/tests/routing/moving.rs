@@ -7,7 +7,7 @@ use kube_ingress::Options;
 use kube_ingress::check::check;
 use kube_ingress::id::Kind;
 use routes::Target;
-use routes::guards::HttpsRedirect::{self, Always, ExceptChallenges, Never};
+use routes::guards::HttpsRedirect::{self, Always, ExceptChallenges, Never, WithCertificate};
 use serde_json::{Value, json};
 
 const REDIRECTING: Options = Options { redirects_to_https: true, reserves_hosts: false };
@@ -41,19 +41,25 @@ fn any_tls_section_of_a_host_decides_its_redirect() {
         let web = ingress("shop/web", 0, &format!("a.x{path}"), annotations);
         let mut shop = redirecting();
         add(&mut shop, web.clone());
+        let waits_for_certificate = expected != without_tls;
+        let if_unlisted = if waits_for_certificate { Some(WithCertificate) } else { expected };
         for neighbour in ["a.x/api", "*.x/"] {
-            add(&mut shop, with_tls(ingress("other/api", 0, neighbour, ""), "unrelated"));
-            assert_eq!(redirect_of_web(&shop), expected, "{annotations} beside {neighbour}");
+            for (listed, expected) in [("*.x", expected), ("unrelated", if_unlisted)] {
+                add(&mut shop, with_tls(ingress("other/api", 0, neighbour, ""), listed));
+                assert_eq!(redirect_of_web(&shop), expected, "{annotations} beside {neighbour} with {listed}");
+            }
             put(&mut shop, Kind::Ingress, "other/api", Value::Null);
             assert_eq!(redirect_of_web(&shop), without_tls, "{annotations}");
         }
+        add(&mut shop, with_tls(web.clone(), "unrelated"));
+        assert_eq!(redirect_of_web(&shop), if_unlisted, "{annotations}");
         add(&mut shop, with_tls(web, "a.x"));
         assert_eq!(redirect_of_web(&shop), expected, "{annotations}");
     }
     for (mut shop, annotations, expected) in [
         (shop(), "", Some(ExceptChallenges)),
         (Shop::empty(NOT_REDIRECTING), "", None),
-        (Shop::empty(NOT_REDIRECTING), "ssl-redirect=true", Some(HttpsRedirect::WithCertificate)),
+        (Shop::empty(NOT_REDIRECTING), "ssl-redirect=true", Some(WithCertificate)),
     ] {
         add(&mut shop, with_tls(ingress("shop/web", 0, "a.x/", annotations), "a.x"));
         assert_eq!(redirect_of_web(&shop), expected, "{annotations}");
