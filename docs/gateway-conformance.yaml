@@ -1,5 +1,5 @@
 apiVersion: gateway.networking.k8s.io/v1
-date: "2027-01-09T01:48:08Z"
+date: "2027-01-09T05:35:28Z"
 gatewayAPIChannel: standard
 gatewayAPIVersion: v1.6.3
 implementation:
