@@ -83,6 +83,12 @@ impl App {
         self.workload(json!({"template": {"spec": {"nodeSelector": {"kubernetes.io/hostname": node}}}}))
     }
 
+    /// The app that a load compares ours with. Without a CPU request, the pods with a sidecar would starve it on a busy
+    /// host, until its accept queue overflows.
+    pub(crate) fn plain() -> App {
+        App::new("plain").container(json!({"resources": {"requests": {"cpu": "50m"}}}))
+    }
+
     /// kube-proxy skips the Service, which spares the cores that all nodes share.
     pub(crate) fn unproxied(mut self) -> App {
         self.service["metadata"]["labels"] = json!({"service.kubernetes.io/service-proxy-name": "none"});

@@ -143,7 +143,7 @@ fn every_failure_in_a_campaign_has_an_excuse_on_several_nodes() {
     let (minutes, seed) = (setting("ZEROSCALE_TEST_MINUTES", 60), setting("ZEROSCALE_TEST_SEED", 1));
     until_settled();
     let ns = Namespace::new("campaign");
-    ns.start_plain(App::new("plain").on_node("n1"));
+    ns.start_plain(App::plain().on_node("n1"));
     let app = |index: usize| {
         let scaling = json!({"maxScale": 2, "targetBurstCapacity": index.is_multiple_of(3).then_some(0)});
         App::new(&format!("app{index}"))

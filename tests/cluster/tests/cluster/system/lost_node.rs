@@ -68,7 +68,7 @@ fn a_hung_activator_leaves_the_slices_and_returns_on_own_node() {
 fn the_node_of_an_activator_and_the_leader_is_lost_on_several_nodes() {
     place_replicas();
     let ns = Namespace::new("dark");
-    ns.start_plain(App::new("plain").on_node("n1"));
+    ns.start_plain(App::plain().on_node("n1"));
     ns.deploy(&awake("web").on_node("n1"));
     let sleeping = ["first", "second", "third", "fourth"];
     sleeping.iter().for_each(|app| ns.deploy(&App::new(app)));
@@ -106,7 +106,7 @@ fn the_node_of_an_only_pod_is_lost_on_several_nodes() {
     place_replicas();
     let ns = Namespace::new("only");
     sh("kubectl cordon n1 n2");
-    ns.start_plain(App::new("plain"));
+    ns.start_plain(App::plain());
     let mut stateful = awake("stateful").scaled(json!({"scaleTargetRef": {"kind": "StatefulSet"}}));
     stateful.workload["kind"] = "StatefulSet".into();
     // The pod of an app that runs once is not replaced while it may still run.
@@ -179,7 +179,7 @@ fn a_lost_pod_ends_the_direct_path_before_kubernetes_reports_its_node_on_several
 fn a_node_that_loses_only_the_api_server_loses_nothing_on_several_nodes() {
     place_replicas();
     let ns = Namespace::new("cut");
-    ns.start_plain(App::new("plain").on_node("n1"));
+    ns.start_plain(App::plain().on_node("n1"));
     [awake("web").on_node("n1"), awake("there").on_node("n2"), App::new("asleep")]
         .iter()
         .for_each(|app| ns.deploy(app));

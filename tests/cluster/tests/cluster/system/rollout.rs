@@ -28,7 +28,7 @@ fn a_rollout_loses_nothing_and_delays_no_wake_up_on_own_node() {
         .iter()
         .for_each(|index| _ = ns.until_reason(&format!("app{index}"), "Ready", "Managed"));
     until("all ScaledServices", || list(&ns.0, "scaledservices", "").iter().all(is_ready));
-    ns.start_plain(App::new("plain"));
+    ns.start_plain(App::plain());
     let addresses: Vec<_> = (0..=WAKES_MAX).map(|index| ns.address(&format!("app{index}"))).collect();
     let loaded = [ns.address("plain"), addresses[0]];
     until("both Services", || loaded.iter().all(|to| post_once(*to).error.is_none()));
