@@ -3,7 +3,7 @@
 //!
 //! Every autoscaler replica receives all stats and decides, so a standby has
 //! full windows when it takes over. Only the holder of the Lease writes, except that a standby lists the
-//! activators where the leader has left a stopped pod in the slices.
+//! activators where the leader has left a terminating pod in the slices.
 //!
 //! A *pass* reconciles one ScaledService (see `reconcile`). It reads `Inputs` from the caches, and `Latest` for the
 //! time and for the `Progress` that earlier passes have left in memory. Functions without I/O turn these into a `Plan`

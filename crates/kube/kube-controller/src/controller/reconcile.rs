@@ -21,14 +21,17 @@ use super::route::{self, Routing};
 use super::unbound::{self, Object};
 use super::{creation, endpoints, greeting, nodes, outside, probes, profile, record};
 use k8s_openapi::api::core::v1::Event;
+use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::api::ListParams;
 use kube_api::cache::Entry;
 use kube_api::client::calls::code;
 use kube_api::client::errors::message;
 use kube_api::name::name_of;
+use kube_api::names::SERVICE_LABEL;
 use kube_api::resource::spec::ScaledService;
 use kube_checks::context::Context;
 use kube_checks::inputs::Inputs;
+use kube_checks::objects::SliceInfo;
 use kube_checks::progress::Latest;
 use kube_checks::resolution::Resolution;
 use kube_checks::{bind, read, refusals, subresource};
@@ -82,19 +85,34 @@ pub(super) async fn sweep(object: &ScaledService, context: &Context) -> kube::Re
     Ok(if routing.path(stored_path) == stored_path { Sweep::Done } else { Sweep::NeedsPass })
 }
 
-/// A standby's pass. Returns whether the slices list a pod that has stopped, and mends that if `may_write`.
+/// A standby's pass. Returns whether the cached slices list a terminating pod, and mends that if `may_write`.
 pub(super) async fn stand_in(object: &ScaledService, context: &Context, may_write: bool) -> bool {
     let Some(scaled) = context.cluster.scaled.get(&name_of(object)) else { return false };
-    let inputs = &read::inputs(context, object, &scaled);
-    let writes = route::without_leader(inputs);
-    let is_stale = !writes.is_empty();
-    if is_stale && may_write {
-        tracing::warn!(service = %scaled.name, "the leader has left a stopped pod in the slices; listing the activators");
-        if let Err(error) = execute(context, inputs, Plan::of(writes)).await {
-            tracing::warn!(service = %scaled.name, error = message(&error), "cannot list the activators");
-        }
+    let inputs = read::inputs(context, object, &scaled);
+    let is_stale = !route::without_leader(&inputs).is_empty();
+    if is_stale
+        && may_write
+        && let Err(error) = list_activators(context, inputs).await
+    {
+        tracing::warn!(service = %scaled.name, error = message(&error), "cannot list the activators");
     }
     is_stale
+}
+
+/// Reads the slices from the API server first. A standby whose cache is behind would otherwise undo the leader's writes.
+async fn list_activators(context: &Context, mut inputs: Inputs<'_>) -> kube::Result<()> {
+    for service in &mut inputs.services.bound {
+        let name = &service.info.name;
+        let of_service = ListParams::default().labels(&format!("{SERVICE_LABEL}={}", name.name));
+        let slices = context.api::<EndpointSlice>(name).list(&of_service).await?;
+        service.slices = slices.into_iter().map(|slice| SliceInfo::new(name_of(&slice), slice, None).into()).collect();
+    }
+    let writes = route::without_leader(&inputs);
+    if !writes.is_empty() {
+        let service = &inputs.scaled.name;
+        tracing::warn!(%service, "the leader has left a terminating pod in the slices; listing the activators");
+    }
+    execute(context, &inputs, Plan::of(writes)).await
 }
 
 /// Runs the steps of a steady phase. `unbound` is the result of the steps before them.

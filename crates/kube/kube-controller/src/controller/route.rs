@@ -108,8 +108,10 @@ pub(super) fn upkeep(inputs: &Inputs<'_>, latest: &Latest) -> Vec<Write> {
     writes
 }
 
-/// For a standby: points the Services at the activators, if they send connections to a pod that has stopped.
+/// For a standby: points the Services at the activators, if they send connections to a pod that is terminating.
 /// The activators watch the pods themselves, so that holds through a whole rollout without a leader.
+///
+/// A listed pod that is unknown or not ready does not count, because the slices may be newer than the cache of pods.
 pub(super) fn without_leader(inputs: &Inputs<'_>) -> Vec<Write> {
     let scaled = inputs.scaled;
     let is_routed = scaled.status.path.is_some() && !scaled.deleting;
@@ -118,13 +120,13 @@ pub(super) fn without_leader(inputs: &Inputs<'_>) -> Vec<Write> {
     }
     let open_ports = scaled.routes().map(|route| route.activator_port).collect();
     let destination = Destination { path: RequestPath::Activator, pods: inputs.routed_pods(), open_ports };
-    let running = inputs.pods.all.iter().filter(|pod| pod.is_serving()).chain(&inputs.activators.all);
-    let running = Vec::from_iter(running.map(|pod| listed_key(&pod.uid)));
-    let lists_stopped = |service: &&BoundService| {
+    let terminating = inputs.pods.all.iter().filter(|pod| pod.terminating);
+    let terminating = Vec::from_iter(terminating.map(|pod| listed_key(&pod.uid)));
+    let lists_terminating = |service: &&BoundService| {
         let mut listed = service.slices.iter().flat_map(|slice| &slice.pods);
-        service.info.lacks_selector() && listed.any(|(pod, is_ready)| *is_ready && !running.contains(pod))
+        service.info.lacks_selector() && listed.any(|(pod, is_ready)| *is_ready && terminating.contains(pod))
     };
-    let stale = inputs.services.bound.iter().filter(lists_stopped);
+    let stale = inputs.services.bound.iter().filter(lists_terminating);
     stale.flat_map(|service| slices::route(inputs, service, &destination)).collect()
 }
 

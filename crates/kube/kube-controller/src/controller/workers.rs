@@ -33,7 +33,7 @@ const RESYNC: Duration = Duration::from_secs(600);
 const PERMIT_TIME: Duration = Duration::from_secs(1);
 /// The first pause after an error. Most are conflicts, from a cache that was a moment behind.
 const RETRY_MIN: Duration = Duration::from_millis(200);
-/// How long a standby leaves a stopped pod in the slices to the leader. A sidecar serves for several times as long.
+/// How long a standby leaves a terminating pod in the slices to the leader. A sidecar serves for several times as long.
 const LEADER_PATIENCE: Duration = Duration::from_millis(1500);
 /// Slices that an urgent sweep writes at a time. A planned sweep writes fewer, so that it delays no wake-up.
 const SWEEP_WIDTH: u32 = 16;
@@ -99,7 +99,7 @@ struct ServiceTask {
     was_slow: bool,
     /// When a pass runs even if nothing has changed.
     next_pass: Instant,
-    /// Since when this standby has seen a stopped pod in the slices.
+    /// Since when this standby has seen a terminating pod in the slices.
     stale_since: Option<Instant>,
 }
 
@@ -190,7 +190,7 @@ impl ServiceTask {
         let may_write = self.stale_since.is_some_and(|since| since.elapsed() >= LEADER_PATIENCE);
         let pass = Box::pin(timeout(PASS_DEADLINE, reconcile::stand_in(&object, &self.context, may_write)));
         let is_stale = holding(permit, pass).await.0.unwrap_or(true);
-        // The wait starts over after a write, so that a standby whose cache is behind cannot flood the API server.
+        // The wait starts over after each attempt, so that a standby whose cache is behind cannot flood the API server.
         let since = self.stale_since.filter(|_| !may_write).unwrap_or_else(Instant::now);
         self.stale_since = is_stale.then_some(since);
         if is_stale {

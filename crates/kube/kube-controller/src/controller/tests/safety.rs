@@ -385,6 +385,29 @@ fn a_standby_lists_the_activators_only_where_a_listed_pod_has_stopped() {
 }
 
 #[test]
+fn a_standby_whose_pods_are_behind_leaves_the_slices_alone() {
+    type Lag = fn(&mut Inputs<'_>);
+    for path in [Direct, Activator] {
+        let model = Model::at(2, path);
+        let object = &from_value(model.object.clone()).unwrap();
+        let scaled = &*entry::<Scaled>("web", model.object.clone());
+        let lags: [(&str, Lag); 3] = [
+            ("a new pod", |inputs| inputs.pods.all.truncate(1)),
+            ("a pod's readiness", |inputs| Arc::make_mut(&mut inputs.pods.all[1]).ready = false),
+            ("a new activator", |inputs| {
+                Arc::make_mut(&mut inputs.activators.chosen[0]).uid = "earlier".to_owned();
+                inputs.activators.all = inputs.activators.chosen.clone();
+            }),
+        ];
+        for (missed, lag) in lags {
+            let mut inputs = model.inputs(object, scaled);
+            lag(&mut inputs);
+            assert!(route::without_leader(&inputs).is_empty(), "{path:?}: it has missed {missed}");
+        }
+    }
+}
+
+#[test]
 fn a_pod_whose_first_stat_is_awaited_leaves_the_path_as_it_is() {
     for (path, expected) in [(Activator, "activator"), (Direct, "direct")] {
         let mut model = Model::at(2, path).order(2, Direct);
