@@ -99,7 +99,7 @@ pub(super) async fn stand_in(object: &ScaledService, context: &Context, may_writ
     is_stale
 }
 
-/// Reads the slices from the API server first. A standby whose cache is behind would otherwise undo the leader's writes.
+/// Reads the slices from the API server first. Otherwise a standby that is behind would undo the leader's writes.
 async fn list_activators(context: &Context, mut inputs: Inputs<'_>) -> kube::Result<()> {
     for service in &mut inputs.services.bound {
         let name = &service.info.name;
